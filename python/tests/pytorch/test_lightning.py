@@ -463,6 +463,44 @@ def test_a_repeated_call_continues(kind: Any, is_new: bool) -> None:
         assert list(rows(ours, "val_loss")) == [("2", "17"), ("3", "23")]
 
 
+class Smoothing(pl.Callback):
+    """Keeps statistics that the training does not read."""
+
+    def __init__(self) -> None:
+        self.batches_seen, self.smoothed_loss = 0, 0.0
+
+    def on_train_batch_end(self, trainer: Any, module: Any, outputs: Any, *_: Any) -> None:
+        self.batches_seen += 1
+        self.smoothed_loss = 0.9 * self.smoothed_loss + 0.1 * outputs["loss"].item()
+        weights = sum(x.numel() for x in module.parameters())
+        weights -= module.net[0].bias.numel()
+        module.log_dict({"seen": float(self.batches_seen), "smoothed": self.smoothed_loss, "weights": float(weights)})
+
+
+def test_a_batch_hook_that_keeps_statistics() -> None:
+    assert_same(*compare(Classifier, lambda: [Smoothing()]), "seen", "smoothed", "val_loss")
+
+
+class Ramping(pl.Callback):
+    """Its number looks like a statistic, but the loss of a module in REFUSALS reads it."""
+
+    def __init__(self) -> None:
+        self.ramp = 0.1
+
+    def on_train_batch_end(self, *_: Any) -> None:
+        self.ramp += 0.1
+
+
+class Averaging(pl.Callback):
+    """It needs the weights of every step."""
+
+    def __init__(self) -> None:
+        self.mean_bias = torch.zeros(8)
+
+    def on_train_batch_end(self, trainer: Any, module: Any, *_: Any) -> None:
+        self.mean_bias = 0.9 * self.mean_bias + 0.1 * module.net[0].bias.detach()
+
+
 class Rewarming(Warming):
     """Together with its base class, it steps the scheduler twice."""
 
@@ -519,6 +557,8 @@ REFUSALS = {
     "manual optimization.*remove automatic_optimization": {"kind": Manual},
     "Clamping.on_before_optimizer_step may change the training": {"kind": Clamping},
     "Decaying.on_train_batch_start may change the training": {"callbacks": lambda: [Decaying()]},
+    "Ramping.on_train_batch_end may change": {"callbacks": lambda: [Ramping()], "kind": with_factor(lambda x, *_: x.trainer.callbacks[0].ramp)},
+    "Averaging.on_train_batch_end may change": {"callbacks": lambda: [Averaging()]},
     "overrides optimizer_step.*LambdaLR": {"kind": type("Warm", (Classifier,), {"optimizer_step": lambda *_: None})},
     "StochasticWeightAveraging.*AveragedModel": {"callbacks": lambda: [pl.callbacks.StochasticWeightAveraging(0.01)]},
     "GradientAccumulationScheduler.*constant": {"callbacks": lambda: [pl.callbacks.GradientAccumulationScheduler({1: 2})]},

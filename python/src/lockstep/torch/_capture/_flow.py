@@ -8,7 +8,7 @@ functions see tainted attributes and outer variables, and must not return them. 
 import ast
 import linecache
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from types import CodeType
 
@@ -216,8 +216,11 @@ def _only_reports(node: ast.stmt) -> bool:
     return not any(isinstance(part, ast.Subscript) or getattr(part, "attr", "") == "data" for part in stored)
 
 
-def only_logs(source: ast.AST, *, may_return: bool) -> bool:
-    """Report whether a function assigns only local variables, and calls for an effect only what reports."""
+def only_logs(source: ast.AST, *, may_return: bool, is_statistic: Callable[[str], bool]) -> bool:
+    """Report whether a function assigns only local variables, and calls for an effect only what reports.
+
+    It may also assign the attributes of self whose names is_statistic accepts.
+    """
     for node in ast.walk(source):
         match node:
             case ast.Expr(value=ast.Constant()):  # a docstring
@@ -226,6 +229,11 @@ def only_logs(source: ast.AST, *, may_return: bool) -> bool:
                 pass
             case ast.Expr() if not _only_reports(node):
                 return False
+            case (
+                ast.Attribute(value=ast.Name(id="self"), attr=name, ctx=ast.Store())
+                | ast.AugAssign(target=ast.Attribute(value=ast.Name(id="self"), attr=name))
+            ) if is_statistic(name):
+                pass
             case ast.Attribute(ctx=ast.Store() | ast.Del()) | ast.Subscript(ctx=ast.Store() | ast.Del()):
                 return False
             case ast.Global() | ast.Nonlocal():
@@ -240,9 +248,12 @@ def only_logs(source: ast.AST, *, may_return: bool) -> bool:
 
 
 def _is_number(variable: str, source: ast.AST) -> bool:
-    """Report whether a function starts a variable with a literal, as it does with a running sum."""
-    assignments = [node for node in ast.walk(source) if isinstance(node, ast.Assign) and isinstance(node.value, ast.Constant)]
-    return any(variable in _targets(node) for node in assignments)
+    """Report whether a function starts a variable with a literal or a newly computed number, as it does with a running sum."""
+    for node in ast.walk(source):
+        match node:
+            case ast.Assign(value=ast.Constant() | ast.Call(func=ast.Name(id="sum" | "len" | "int" | "float"))) if variable in _targets(node):
+                return True
+    return False
 
 
 def _loss_of(result: ast.expr) -> ast.expr:

@@ -1,12 +1,16 @@
 """Refuses what a job cannot follow of a Lightning trainer, its module and its callbacks."""
 
 import ast
+import dis
+import gc
 import inspect
 import re
 import sys
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import cache, partial
+from types import CodeType, FunctionType
 from typing import Any
 
 from torch.optim.lr_scheduler import LRScheduler
@@ -161,10 +165,39 @@ def _only_logs(function: Any, module: Any, callers: tuple[Any, ...] = ()) -> boo
         return False
 
     # The first parameter of a method is its object. Any other may be the module.
-    names = function.__globals__ | dict.fromkeys(inspect.signature(function).parameters, module) | {"self": getattr(function, "__self__", None)}
+    owner = getattr(function, "__self__", None)
+    names = function.__globals__ | dict.fromkeys(inspect.signature(function).parameters, module) | {"self": owner}
     called = [_resolved(node.func, names) for node in ast.walk(source) if isinstance(node, ast.Call)]
     own = [x for x in called if (inspect.isfunction(x) or inspect.ismethod(x)) and not is_installed(x) and x not in (function, *callers)]
-    return only_logs(source, may_return=bool(callers)) and all(_only_logs(x, module, (*callers, function)) for x in own)
+    is_harmless = only_logs(source, may_return=bool(callers), is_statistic=cache(partial(_is_statistic, owner, module)))
+    return is_harmless and all(_only_logs(x, module, (*callers, function)) for x in own)
+
+
+def _is_statistic(callback: Any, module: Any, name: str) -> bool:
+    """Report whether an attribute of a callback is a number that only hooks read, such as a counter or a timestamp.
+
+    A batch hook may update such a number, because the hooks still run once for each batch and in order. The workers would miss
+    the updates if the loss, the loader or a scheduler read it. They can reach the callback in many ways, including through the
+    trainer, so this function searches all of the script's functions for the name.
+    """
+    if not derives(callback, "Callback") or not isinstance(vars(callback).get(name), int | float):
+        return False
+
+    hooks = {hook for base in type(callback).__mro__ if base.__name__ == "Callback" and package_of(base) in LIGHTNING for hook in vars(base)}
+    packages = {package_of(callback), package_of(module)}  # the script itself may be installed
+    functions = [x for x in gc.get_objects() if type(x) is FunctionType and isinstance(x.__module__, str)]
+    own = [x for x in functions if package_of(x) in packages or not is_installed(x)]
+    return all(hooks.issuperset(_readers(x.__code__, name)) for x in own)
+
+
+def _readers(code: CodeType, attribute: str) -> Iterator[str]:
+    """Yield the names of a function and of its nested functions, if they read an attribute of any object."""
+    is_loaded = attribute in code.co_names and any(x.opname == "LOAD_ATTR" and x.argval == attribute for x in dis.get_instructions(code))
+    if is_loaded or ("getattr" in code.co_names and attribute in code.co_consts):
+        yield code.co_name
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _readers(constant, attribute)
 
 
 def _resolved(node: ast.expr, names: Mapping[str, Any]) -> Any:
