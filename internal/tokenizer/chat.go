@@ -148,7 +148,7 @@ func (c *Chat) Render(messages []Message, generationPrompt bool) (text string, e
 
 func fixedDate(args []jinja.Value, _ map[string]jinja.Value) (jinja.Value, error) {
 	if len(args) != 1 || !args[0].IsString() {
-		return jinja.Undefined(), errors.New("strftime_now takes one format")
+		return jinja.Undefined(), errors.New("the template calls strftime_now with the wrong arguments; it takes one format string")
 	}
 	date := strings.NewReplacer("%%", "%", "%Y", "2024", "%y", "24", "%m", "07", "%B", "July", "%b", "Jul",
 		"%d", "26", "%-d", "26", "%A", "Friday", "%a", "Fri", "%H", "00", "%M", "00", "%S", "00")

@@ -54,11 +54,11 @@ func (c *Chat) addSettings(values map[string]jinja.Value) error {
 	if c.arguments != "" {
 		all, err := template.ParseJSON(string(c.arguments))
 		if err != nil || !all.IsDict() {
-			return unexpected("the template arguments", `an object such as {"enable_thinking": false}`, err)
+			return unexpected("the template arguments (chat_template_kwargs)", `an object such as {"enable_thinking": false}`, err)
 		}
 		for _, name := range all.AsDict().Keys {
 			if slices.Contains([]string{"messages", "tools", "add_generation_prompt"}, name) || strings.HasPrefix(name, "_") {
-				return fmt.Errorf("%q cannot be a template argument; remove it", name)
+				return fmt.Errorf("the chat template variable %q is reserved, so you cannot set it; remove it from chat_template_kwargs (or from data.template_arguments in the job)", name)
 			}
 			values[name] = all.AsDict().Data[name]
 		}

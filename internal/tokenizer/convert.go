@@ -187,7 +187,7 @@ func (c *converter) postProcessor() (any, error) {
 	if c.processor != "" {
 		cls, sep := c.find(textOf(c.config["cls_token"])), c.find(textOf(c.config["sep_token"]))
 		if cls == nil || sep == nil {
-			return nil, errors.New(configFile + ": this tokenizer needs a cls_token and a sep_token")
+			return nil, errors.New(configFile + ": cls_token or sep_token is missing, but this tokenizer needs both")
 		}
 		return object{"type": c.processor, "cls": []any{cls.Content, cls.ID}, "sep": []any{sep.Content, sep.ID},
 			"trim_offsets": c.flag("trim_offsets", true), "add_prefix_space": c.flag("add_prefix_space", false)}, nil

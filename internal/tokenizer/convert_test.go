@@ -50,15 +50,15 @@ func TestVocabularyFilesMatchPython(t *testing.T) {
 func TestVocabularyFilesAreRefusedWithACause(t *testing.T) {
 	const bert, gpt2 = `{"model_type": "bert"}`, `{"model_type": "gpt2"}`
 	for want, files := range map[string]map[string]string{
-		"SentencePiece model spiece.model": {"spiece.model": "x"},
-		"nor does vocab.txt":               {modelFile: bert},
-		`is "BertJapaneseTokenizer"`:       {modelFile: bert, wordPieceFile: "[UNK]", configFile: `{"tokenizer_class": "BertJapaneseTokenizer"}`},
-		"and so is merges.txt":             {modelFile: gpt2, bpeFile: "{}"},
-		"merges.txt:2: expected two":       {modelFile: gpt2, bpeFile: "{}", mergesFile: "#version\nabc\n"},
-		"vocab.json does not map":          {modelFile: gpt2, bpeFile: "[1]", mergesFile: ""},
-		"vocab.txt is not UTF-8":           {modelFile: bert, wordPieceFile: "\xff"},
-		"added_tokens.json does not map":   {modelFile: bert, wordPieceFile: "[UNK]", addedFile: "[]"},
-		"needs a cls_token":                {modelFile: bert, wordPieceFile: "[UNK]", configFile: `{"cls_token": null}`},
+		"SentencePiece model spiece.model":  {"spiece.model": "x"},
+		"nor does vocab.txt":                {modelFile: bert},
+		`is "BertJapaneseTokenizer"`:        {modelFile: bert, wordPieceFile: "[UNK]", configFile: `{"tokenizer_class": "BertJapaneseTokenizer"}`},
+		"and so is merges.txt":              {modelFile: gpt2, bpeFile: "{}"},
+		"merges.txt:2: expected two":        {modelFile: gpt2, bpeFile: "{}", mergesFile: "#version\nabc\n"},
+		"vocab.json does not map":           {modelFile: gpt2, bpeFile: "[1]", mergesFile: ""},
+		"vocab.txt is not UTF-8":            {modelFile: bert, wordPieceFile: "\xff"},
+		"added_tokens.json does not map":    {modelFile: bert, wordPieceFile: "[UNK]", addedFile: "[]"},
+		"cls_token or sep_token is missing": {modelFile: bert, wordPieceFile: "[UNK]", configFile: `{"cls_token": null}`},
 	} {
 		if _, err := Load(folderOf(files)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

@@ -49,7 +49,7 @@ type bpe struct {
 
 func newBPE(m *modelSpec, vocab vocabulary) (model, error) {
 	if m.Dropout != 0 {
-		return nil, errors.New("BPE dropout is not supported: set it to null")
+		return nil, errors.New("BPE dropout is not supported; set \"dropout\" to null in the file's \"model\" section")
 	}
 	b := &bpe{
 		vocab: vocab, merges: make(map[[2]int32]merge, len(m.Merges)), prefix: valueOr(m.Prefix, ""), suffix: m.Suffix,
@@ -61,7 +61,7 @@ func newBPE(m *modelSpec, vocab vocabulary) (model, error) {
 	for rank, pair := range m.Merges {
 		left, right, both := vocab.id(pair[0]), vocab.id(pair[1]), vocab.id(pair[0]+strings.TrimPrefix(pair[1], b.prefix))
 		if left == none || right == none || both == none {
-			return nil, fmt.Errorf("the merge of %q and %q needs a token that is not in the vocabulary", pair[0], pair[1])
+			return nil, fmt.Errorf("the BPE merge of %q and %q needs a token that is not in the vocabulary, so the file is inconsistent; download it again", pair[0], pair[1])
 		}
 		b.merges[[2]int32{left, right}] = merge{int32(rank), both}
 	}

@@ -28,14 +28,14 @@ func newUnigram(m *modelSpec, tokens map[int32]string) (model, vocabulary, error
 	}
 	u := &unigram{unk: valueOr(m.UnkID, none), scores: make([]float64, len(entries))}
 	if u.unk < 0 || int(u.unk) >= len(entries) {
-		return nil, nil, errors.New("a Unigram model without a valid unk_id is not supported")
+		return nil, nil, errors.New("the Unigram tokenizer has no valid unk_id (the id of the unknown token), which lockstep needs")
 	}
 	vocab := make(vocabulary, len(entries))
 	for id, entry := range entries {
 		token, isString := entry[0].(string)
 		score, isNumber := entry[1].(float64)
 		if !isString || !isNumber {
-			return nil, nil, fmt.Errorf("vocab: entry %d is not a token with a score", id)
+			return nil, nil, fmt.Errorf("vocab: entry %d is not a pair of a token and its score", id)
 		}
 		// A token may be listed under several ids. All of them can be decoded, and encoding uses the last one.
 		vocab[token], tokens[int32(id)], u.scores[id] = int32(id), token, score

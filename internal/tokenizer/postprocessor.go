@@ -46,7 +46,7 @@ func (p *postProcessorSpec) build() (*layout, error) {
 		var only *layout
 		for _, l := range all {
 			if l != nil && only != nil {
-				return nil, errors.New("a Sequence of several post-processors that add tokens is not supported")
+				return nil, errors.New("the tokenizer has several post-processors that add special tokens, but lockstep supports only one")
 			} else if l != nil {
 				only = l
 			}
@@ -55,7 +55,7 @@ func (p *postProcessorSpec) build() (*layout, error) {
 	case "BertProcessing", "RobertaProcessing":
 		a, cls, sep := slot{}, slot{sequence: none}, slot{sequence: none}
 		if err := errors.Join(json.Unmarshal(p.CLS[1], &cls.id), json.Unmarshal(p.SEP[1], &sep.id)); err != nil {
-			return nil, fmt.Errorf("%s needs the ids of cls and sep: %w", p.Type, err)
+			return nil, fmt.Errorf("the post-processor %s has no valid ids for its cls and sep tokens: %w", p.Type, err)
 		}
 		if p.Type == "BertProcessing" {
 			return &layout{{cls, a, sep}, {cls, a, sep, {sequence: 1, typeID: 1}, {none, sep.id, 1}}}, nil

@@ -41,7 +41,7 @@ func (s spaceSpec) metaspace() (string, error) {
 		scheme = "never"
 	}
 	if utf8.RuneCountInString(s.Replacement) != 1 || scheme != "always" && scheme != "first" && scheme != "never" {
-		return "", fmt.Errorf("the replacement %q with the prepend_scheme %q is not supported in Metaspace", s.Replacement, scheme)
+		return "", fmt.Errorf("the tokenizer's Metaspace step has the replacement %q and the prepend_scheme %q, and this combination is not supported", s.Replacement, scheme)
 	}
 	return scheme, nil
 }

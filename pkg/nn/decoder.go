@@ -25,7 +25,7 @@ type Decoder struct {
 	window int
 }
 
-var errNoRoom = errors.New("nn: a decoder needs a prompt of at least one token, and must be allowed to generate at least one token")
+var errNoRoom = errors.New("nn: cannot generate text, because the prompt is empty or the length limit leaves no token to generate")
 
 // NewDecoder returns a decoder that continues text by at most the given number of tokens. The text must have at least
 // one token. NewDecoder returns an error for a model that cannot continue a text.
@@ -102,7 +102,7 @@ func (s *Parameters) WithLength(n int) (*Parameters, error) {
 func (p *Plan) withLength(n int) (*Plan, error) {
 	in := p.g.In
 	if len(in.Features) != 1 || !in.Features[0].Variable {
-		return nil, errors.New("nn: the model does not read one sequence of variable length")
+		return nil, errors.New("nn: the model cannot generate text, because its input is not one sequence of variable length")
 	}
 	in.Features, in.Targets = slices.Clone(in.Features), slices.Clone(in.Targets)
 	in.Features[0].Shape = slices.Concat([]int{n}, in.Features[0].Shape[1:])

@@ -80,11 +80,11 @@ func TestMasksAndRawLossesDoNotAllocate(t *testing.T) {
 func TestMistakesInMasks(t *testing.T) {
 	short := l("slice", "end", 2, "name", "short")
 	for want, model := range map[string][][]any{
-		"needs from: [queries, keys, values, mask]":                                  {l("dot_product_attention", "mask", true)},
-		"the mask has shape (4, 6); expected (1 or 2 heads, 1 or 4 queries, 4 keys)": {l("dot_product_attention", "mask", true, "heads", 2, "from", from("input", "input"))},
-		"the mask has shape (3, 2, 4)":                                               {l("reshape", "shape", []any{3, 2, 4}, "name", "m"), l("dot_product_attention", "mask", true, "from", from("input", "m"))},
-		"4 queries and 2 keys":                                                       {short, l("dot_product_attention", "causal", true, "from", from("input", "short", "short"))},
-		"input 2 has shape (4, 6), but it must have 2 positions":                     {short, l("dot_product_attention", "from", from("input", "short", "input"))},
+		"needs from: [queries, keys, values, mask]":                                    {l("dot_product_attention", "mask", true)},
+		"the mask has shape (4, 6), but this layer needs (2 heads, 4 queries, 4 keys)": {l("dot_product_attention", "mask", true, "heads", 2, "from", from("input", "input"))},
+		"the mask has shape (3, 2, 4)":                                                 {l("reshape", "shape", []any{3, 2, 4}, "name", "m"), l("dot_product_attention", "mask", true, "from", from("input", "m"))},
+		"4 queries and 2 keys":                                                         {short, l("dot_product_attention", "causal", true, "from", from("input", "short", "short"))},
+		"the values have 4 positions, but the keys have 2":                             {short, l("dot_product_attention", "from", from("input", "short", "input"))},
 	} {
 		_, err := NewPlan(classSpec(1, layers(append(model, l("sequence_pool"), l("dense", "units", 3))...)), classInput(3, 4, 6))
 		if err == nil || !strings.Contains(err.Error(), want) {

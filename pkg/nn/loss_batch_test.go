@@ -115,12 +115,12 @@ func TestMistakesInBatchLosses(t *testing.T) {
 	for want, change := range map[string]func(s *Spec){
 		"remove local_steps":                         func(s *Spec) { s.LocalSteps = new(makeNode("local_steps", "steps", 2)) },
 		"remove workers.records":                     func(s *Spec) { s.InTurns = true },
-		"does its own reduction":                     func(s *Spec) { s.Loss.Fields["reduction"] = "sum" },
+		"remove divisor and reduction":               func(s *Spec) { s.Loss.Fields["reduction"] = "sum" },
 		"apply only to a custom loss with like: raw": func(s *Spec) { s.Loss.Fields["like"] = "mse" },
 		"has two entries for 7 records":              func(s *Spec) { *s = batchSpec(pairsOf(7), pairsOf(7)) },
-		"gives (7, 1)":                               only(l("reduce")),
+		"outputs the shape (7, 1)":                   only(l("reduce")),
 		`layer named "target"`:                       only(l("reduce", "from", from("target"))),
-		"has 2 lengths":                              only(l("values", "of", []any{1}, "runs", []any{1, 2})),
+		"`runs` has 2 entries":                       only(l("values", "of", []any{1}, "runs", []any{1, 2})),
 		"add up to more than 1677":                   only(l("values", "of", []any{1}, "runs", []any{1 << 25})),
 	} {
 		spec := batchSpec(rootOfMean())

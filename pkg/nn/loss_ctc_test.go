@@ -75,7 +75,7 @@ func TestCTCPassesOverWhatCannotBe(t *testing.T) {
 func TestCTCNeedsLists(t *testing.T) {
 	for want, change := range map[string]func(*Spec, *Input){
 		"ctc: ctc needs a list of classes as target, but the dataset has classes of shape ()":                       func(_ *Spec, in *Input) { in.Targets[0].Shape = nil },
-		"ctc: blank is 3, but the classes are numbered 0 to 2":                                                      func(s *Spec, _ *Input) { s.Loss.Fields["blank"] = 3 },
+		"ctc: the blank class is 3, but the classes are numbered 0 to 2":                                            func(s *Spec, _ *Input) { s.Loss.Fields["blank"] = 3 },
 		"model[0].dense: the network's output has shape (4, 5), but ctc with 3 classes needs":                       func(s *Spec, _ *Input) { s.Model[0].Fields["units"] = 5 },
 		"accuracy: accuracy compares classes position by position, but ctc does not predict one class per position": func(s *Spec, _ *Input) { s.Metrics = []Node{makeNode("accuracy")} },
 	} {

@@ -30,8 +30,8 @@ func TestMistakesInTensorNames(t *testing.T) {
 	w := tensorsOf("weight", "w")
 	for want, model := range map[string][][]any{
 		`has no tensor "wieght"; did you mean "weight"`: {dense("tensors", tensorsOf("wieght", "w"))},
-		"it has none": {l("layer_norm", "affine", false, "tensors", w)},
-		"expected a name of printable characters":                   {dense("tensors", tensorsOf("weight", "a\nb"))},
+		"it has none":                                               {l("layer_norm", "affine", false, "tensors", w)},
+		"has unprintable characters":                                {dense("tensors", tensorsOf("weight", "a\nb"))},
 		`two tensors of this layer have the name "w"`:               {l("layer_norm", "tensors", tensorsOf("weight", "w", "bias", "w"))},
 		`"w" has shape (4, 4) in layer 0, but this layer needs (4)`: {dense("tensors", w), l("layer_norm", "tensors", w)},
 		"running statistics cannot be shared":                       {l("batch_norm"), l("batch_norm", "tensors", tensorsOf("running_var", "0.running_var"))},

@@ -54,7 +54,7 @@ func TestPlanErrors(t *testing.T) {
 		{"unknown field", image, func(s *Spec) { s.Model = layers(l("flatten"), l("dense", "units", 10, "unit", 3)) },
 			`model[1].dense: unknown field "unit"; did you mean "units"?`},
 		{"missing field", image, func(s *Spec) { s.Model = layers(l("flatten"), l("dense"), l("dense")) },
-			`model[1].dense.units: is missing; set the number of outputs, which can be left out only for a layer that predicts a target`},
+			`model[1].dense.units: the number of outputs is missing; set units. It can be left out only for a layer that predicts a target`},
 		{"wrong type", image, func(s *Spec) { s.Model = dense("ten") },
 			`model[1].dense.units: expected an integer from 1 to 16777216, got "ten"`},
 		{"out of bounds", image, func(s *Spec) { s.Model = dense(0) },
@@ -64,7 +64,7 @@ func TestPlanErrors(t *testing.T) {
 		{"conv on a vector", image, func(s *Spec) { s.Model = layers(l("flatten"), l("conv2d", "filters", 3)) },
 			`model[1].conv2d: conv2d works on images (channels, height, width), but its input has shape (64)`},
 		{"filter too large", image, func(s *Spec) { s.Model = layers(l("conv2d", "filters", 3, "kernel", 9)) },
-			`model[0].conv2d.kernel: a filter of 9 x 9 does not fit into the image of 8 x 8`},
+			`model[0].conv2d.kernel: a filter of 9 x 9 does not fit into the image of 8 x 8; use a smaller kernel or dilation, or add padding`},
 		{"wrong classes", image, func(s *Spec) { s.Model = dense(9) },
 			`model[1].dense: the network's output has shape (9), but cross_entropy with 10 classes needs (10)`},
 		{"wrong loss", image, func(s *Spec) { s.Loss = makeNode("mse") },
@@ -77,7 +77,7 @@ func TestPlanErrors(t *testing.T) {
 		}, `model[1].relu: nothing reads the output of this layer; list it in the from field of a later layer, or remove it`},
 		{"shapes to add", image, func(s *Spec) {
 			s.Model = layers(l("flatten", "name", "f"), l("dense", "units", 3, "name", "d"), l("add", "from", []string{"f", "d"}))
-		}, `model[2].add.from: add needs inputs of the same shape; they are (64) and (3); in a residual block, a shortcut can change the shape of its input`},
+		}, `model[2].add.from: add needs inputs of the same shape, but they are (64) and (3). If this is a residual block, give it a shortcut whose layers produce the same shape as the block's layers`},
 		{"three at once", image, func(s *Spec) {
 			s.Optimizer = makeNode("adamm")
 			s.Schedule = makeNode("cosine", "end", 3)
@@ -94,7 +94,7 @@ mae: mae needs numbers as target, but the dataset has classes; use accuracy`},
 		{"top_k of one number", classInput(2, 1, 8, 8), func(s *Spec) {
 			s.Model, s.Loss, s.Metrics = dense(1), makeNode("binary_cross_entropy"), []Node{makeNode("top_k")}
 		}, `top_k: top_k needs an output for each class, but the network has a single output for two classes; use accuracy`},
-		{"no layers", image, func(s *Spec) { s.Model = nil }, "model: has no layers; give at least one, such as dense"},
+		{"no layers", image, func(s *Spec) { s.Model = nil }, "model: the model has no layers; give at least one, such as dense"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			spec := classSpec(2, dense(10))

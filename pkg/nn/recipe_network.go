@@ -46,9 +46,9 @@ func (n *Network) Forward(x []float32) []float32 {
 	}
 	switch rows := s.Rows(); {
 	case n.net.Forwards == net.Runs():
-		s.Fail("network %d runs forward more often than NetworkSpec.Passes, %d", n.net.Number, net.Runs())
+		s.Fail("the recipe runs network %d forward more often in one step than the %d times that NetworkSpec.Passes allows", n.net.Number, net.Runs())
 	case !n.net.ReadsBatch() && len(x) != rows*shapes.Size(net.Input.Shape):
-		s.Fail("network %d got %d numbers, but %d records of %s have %d", n.net.Number, len(x), rows,
+		s.Fail("network %d got %d numbers, but %d records of shape %s have %d numbers", n.net.Number, len(x), rows,
 			shapes.String(net.Input.Shape), rows*shapes.Size(net.Input.Shape))
 	default:
 		n.net.Pass = exec.Pass{E: e, Net: n.net, Batch: s.Batch, Train: s.Train || s.Calibrating, Draws: true, Params: e.Params, Nth: n.net.Forwards}
@@ -92,7 +92,7 @@ func (n *Network) InputGradient() []float32 {
 func (n *Network) Backward() {
 	n.net.Backwards++
 	if n.net.Backwards > n.net.Plan().Runs() {
-		n.net.S.Fail("network %d runs backward more often than NetworkSpec.Passes, %d", n.net.Number, n.net.Plan().Runs())
+		n.net.S.Fail("the recipe runs network %d backward more often in one step than the %d times that NetworkSpec.Passes allows", n.net.Number, n.net.Plan().Runs())
 		return
 	}
 	if n.net.S.Train && !n.step.Updates(n.net.Number) {

@@ -81,7 +81,7 @@ func TestGroupWithoutParameters(t *testing.T) {
 	spec.Groups = []Group{group("head.*", 1, 1), group("head.bias", 0, 1)}
 	spec.Groups[1].Path = "groups[1]"
 	_, err := NewPlan(spec, classInput(5, 4))
-	if err == nil || err.Error() != "groups[1].match: matches no parameter, or only parameters that belong to earlier groups; the parameter names are head.weight, head.bias" {
+	if err == nil || err.Error() != "groups[1].match: the pattern matches no parameter, or only parameters that belong to earlier groups; the parameter names are head.weight, head.bias" {
 		t.Errorf("error %v", err)
 	}
 }

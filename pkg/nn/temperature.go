@@ -74,7 +74,10 @@ func (e *Executor) HeadInput() []float32 {
 func (t *Trainer) AtTemperature(temperature float64, do func() error) error {
 	i := t.plan.linearHead()
 	if i < 0 || !(temperature > 0) {
-		return errors.New("nn: temperature scaling needs a positive temperature, and a trained dense layer at the end of the model")
+		if i < 0 {
+			return errors.New("nn: temperature scaling is not possible, because the model does not end in a trained dense layer")
+		}
+		return errors.New("nn: temperature scaling needs a positive temperature, but the given one is not above 0")
 	}
 	store, before := *t.model(), t.scaled
 	store.Values = slices.Clone(store.Values)

@@ -146,10 +146,10 @@ func TestPlateau(t *testing.T) {
 func TestWhatCannotBeFollowed(t *testing.T) {
 	in := classInput(3, 2, 5, 5)
 	for want, change := range map[string]func(*Spec){
-		`early_stop.metric: is "acuracy", which the job does not compute; expected one of loss, accuracy; did you mean "accuracy"?`: func(s *Spec) {
+		`early_stop.metric: the job does not compute the metric "acuracy"; expected one of loss, accuracy; did you mean "accuracy"?`: func(s *Spec) {
 			s.EarlyStop.Fields["metric"] = "acuracy"
 		},
-		"early_stop: needs an evaluation after every epoch; give the job validation data, as in `--set data.validation.fraction=0.1`": func(s *Spec) { s.Tested = false },
+		"early_stop: this setting needs an evaluation after every epoch, but the job has no data to evaluate on; give the job validation data, as in `--set data.validation.fraction=0.1`": func(s *Spec) { s.Tested = false },
 		"early_stop.patience: expected an integer": func(s *Spec) { s.EarlyStop.Fields["patience"] = 0 },
 	} {
 		s := watched(map[string]any{}, Node{})

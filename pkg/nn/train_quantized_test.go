@@ -198,7 +198,7 @@ func TestQuantizedSumsAreChecked(t *testing.T) {
 	}{
 		{8, 1024, false, ""},
 		{16, 1024, false, ""},
-		{12, 2, false, "has 12 bits"},
+		{12, 2, false, "quantized to 12 bits"},
 		{4, 64, false, ""},
 		{8, 2, true, "needs exact arithmetic"},
 		{32, 2, true, ""},

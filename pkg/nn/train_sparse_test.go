@@ -266,7 +266,7 @@ func TestLazyLimits(t *testing.T) {
 	in := inputOf(Value{Shape: []int{1}, Tokens: 9}, Target{Kind: TargetClass, Classes: 9})
 	spec := classSpec(1, layers(l("embedding", "dim", 4, "name", "words"), l("flatten"), l("dense", "units", 9, "tie", "words")))
 	spec.Optimizer = makeNode("adam", "lazy", true)
-	if plan := mustPlan(t, spec, in); plan.g.Dense != plan.g.Trained || !strings.Contains(plan.Warnings().Error(), "lazy: has no effect") {
+	if plan := mustPlan(t, spec, in); plan.g.Dense != plan.g.Trained || !strings.Contains(plan.Warnings().Error(), "lazy has no effect") {
 		t.Errorf("a tied table: %d of %d dense, warnings %v", plan.g.Dense, plan.g.Trained, plan.Warnings())
 	}
 	delete(spec.Model[2].Fields, "tie")

@@ -64,7 +64,7 @@ func (t Task[Request, Result]) handle(ctx context.Context, body []byte) (_ []byt
 	}
 	body, err = encode(result)
 	if len(body) > maxResult {
-		return nil, fmt.Errorf("the result of the child process has %d MiB, but the limit is %d MiB", len(body)>>20, maxResult>>20)
+		return nil, fmt.Errorf("the result is too large for lockstep's helper process to hand back: it has %d MiB, but the limit is %d MiB", len(body)>>20, maxResult>>20)
 	}
 	return body, err
 }
@@ -92,7 +92,8 @@ func Serve(tasks ...Handler) int {
 
 	// Run the requested task, and send its result or its panic as the last message.
 	var body []byte
-	err = fmt.Errorf("this program does not serve the task %q", request.Text)
+	err = fmt.Errorf("lockstep started a helper process to run %q, but that process does not know this operation; "+
+		"the executable may have been replaced by another release, so restart lockstep", request.Text)
 	for _, t := range tasks {
 		if t.name() == request.Text {
 			body, err = t.handle(ctx, request.Body)

@@ -197,7 +197,7 @@ func TestBadLanguageLines(t *testing.T) {
 		`{"instruction": "a", "output": "b", "history": [["c"]]}`:                                                 `"history" must be`,
 		`{"prompt": "a", "completion": "b", "tools": "a hammer"}`:                                                 `"tools" must be a list`,
 		`{"prompt": "a", "completion": "b", "tools": [1]}`:                                                        "the tools must be a list",
-		`{"prompt": "a", "completion": "b", "chat_template_kwargs": {"messages": 1}}`:                             "cannot be a template argument",
+		`{"prompt": "a", "completion": "b", "chat_template_kwargs": {"messages": 1}}`:                             `variable "messages" is reserved`,
 		`{"prompt": "a", "completion": [{"role": "assistant", "tool_calls": [{"name": "f", "arguments": "{"}]}]}`: "the arguments of tool call 1",
 	} {
 		d := newLanguageData(t, "a.jsonl", twoTurns+"\n\n"+line+"\n", 64, "")

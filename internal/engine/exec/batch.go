@@ -111,14 +111,20 @@ func after[T any](x []T, n int) []T {
 // targets.
 func (e *Executor) checkLanes(b *record.Batch) error {
 	if len(b.Rows) != len(b.Lanes)+1 || len(b.Lanes) > e.Mem.maxLanes {
-		return fmt.Errorf("nn: the batch has %d lanes and %d row offsets, but it needs one more offset than lanes, and the trainer holds at most %d lanes", len(b.Lanes), len(b.Rows), e.Mem.maxLanes)
+		if len(b.Lanes) > e.Mem.maxLanes {
+			return fmt.Errorf("nn: the batch has %d lanes, but the trainer was created for at most %d", len(b.Lanes), e.Mem.maxLanes)
+		}
+		return fmt.Errorf("nn: the batch has %d row offsets (Rows), but its %d lanes need %d", len(b.Rows), len(b.Lanes), len(b.Lanes)+1)
 	}
 	for i, lane := range b.Lanes {
 		if b.Rows[i+1]-b.Rows[i] > e.Mem.maxRows {
 			return fmt.Errorf("nn: the batch has %d rows in lane %d, but the trainer was created for at most %d rows", b.Rows[i+1]-b.Rows[i], lane, e.Mem.maxRows)
 		}
 		if lane < 0 || lane >= e.Plan.Spec.Lanes || b.Rows[i+1] < b.Rows[i] || b.Rows[0] != 0 {
-			return fmt.Errorf("nn: the batch is invalid: lane %d must be one of the job's %d lanes, and the row offsets %v must ascend from 0", lane, e.Plan.Spec.Lanes, b.Rows)
+			if lane < 0 || lane >= e.Plan.Spec.Lanes {
+				return fmt.Errorf("nn: the batch names lane %d, but the job has only the lanes 0 to %d", lane, e.Plan.Spec.Lanes-1)
+			}
+			return fmt.Errorf("nn: the batch's row offsets %v do not ascend from 0", b.Rows)
 		}
 	}
 	return e.Plan.CheckInputs(b, b.Len())

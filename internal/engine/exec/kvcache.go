@@ -40,7 +40,13 @@ func NewKVCache(p *graph.Plan) (*KVCache, error) {
 // the last token.
 func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
 	if c.Plan != e.Plan || len(tokens) == 0 || c.Length+len(tokens) > c.Plan.Features[0].Shape[0] {
-		return nil, fmt.Errorf("nn: cannot append %d tokens to a text of %d tokens; the model reads at most %d, and the cache must belong to this model", len(tokens), c.Length, c.Plan.Features[0].Shape[0])
+		switch {
+		case c.Plan != e.Plan:
+			return nil, errors.New("nn: the KV cache belongs to another model")
+		case len(tokens) == 0:
+			return nil, errors.New("nn: there are no tokens to append to the text")
+		}
+		return nil, fmt.Errorf("nn: cannot append %d tokens to a text of %d tokens, because the model reads at most %d", len(tokens), c.Length, c.Plan.Features[0].Shape[0])
 	}
 	if token, ok := graph.Outside(tokens, e.Plan.Features[0].Tokens); ok {
 		return nil, fmt.Errorf("nn: token %d is outside the vocabulary of %d tokens", token, e.Plan.Features[0].Tokens)

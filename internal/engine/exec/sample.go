@@ -29,7 +29,10 @@ func (e *Executor) Decode(z []float32, rows int) ([]float32, error) {
 		return nil, fmt.Errorf("nn: the model cannot generate records: it is neither a GAN nor a variational autoencoder")
 	}
 	if rows < 0 || rows > e.Mem.maxRows || len(z) != rows*e.Plan.Latent() {
-		return nil, fmt.Errorf("nn: cannot generate %d records from %d numbers; the limit is %d records, and each needs %d latent numbers", rows, len(z), e.Mem.maxRows, e.Plan.Latent())
+		if rows < 0 || rows > e.Mem.maxRows {
+			return nil, fmt.Errorf("nn: cannot generate %d records at once; the limit is %d", rows, e.Mem.maxRows)
+		}
+		return nil, fmt.Errorf("nn: cannot generate %d records from %d latent numbers, because each record needs %d", rows, len(z), e.Plan.Latent())
 	}
 	e.Part.whole(rows)
 	if v == e.Plan.Nets[0].InputValue {

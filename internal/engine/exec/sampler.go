@@ -37,9 +37,18 @@ type Choice struct {
 
 // CheckChoice returns an error if the sampling settings are invalid for a vocabulary of the given number of tokens.
 func CheckChoice(c Choice, tokens int) error {
-	if !(c.Temperature >= 0) || math.IsInf(c.Temperature, 0) || c.TopK < 0 || !(c.TopP >= 0 && c.TopP <= 1) ||
-		!(c.RepetitionPenalty >= 0) || math.IsInf(c.RepetitionPenalty, 0) || c.First < 0 || int(c.First) >= tokens {
-		return fmt.Errorf("nn: the sampling settings are out of range: %+v", c)
+	const prefix = "nn: the sampling settings are out of range: "
+	switch {
+	case !(c.Temperature >= 0) || math.IsInf(c.Temperature, 0):
+		return fmt.Errorf(prefix+"the temperature is %v, but it must be finite and at least 0", c.Temperature)
+	case c.TopK < 0:
+		return fmt.Errorf(prefix+"top-k is %d, but it must be at least 0", c.TopK)
+	case !(c.TopP >= 0 && c.TopP <= 1):
+		return fmt.Errorf(prefix+"top-p is %v, but it must be from 0 to 1", c.TopP)
+	case !(c.RepetitionPenalty >= 0) || math.IsInf(c.RepetitionPenalty, 0):
+		return fmt.Errorf(prefix+"the repetition penalty is %v, but it must be finite and at least 0", c.RepetitionPenalty)
+	case c.First < 0 || int(c.First) >= tokens:
+		return fmt.Errorf(prefix+"First is token %d, but the vocabulary has only the tokens 0 to %d", c.First, tokens-1)
 	}
 	return nil
 }

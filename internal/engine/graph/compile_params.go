@@ -103,7 +103,7 @@ func (p compiler) placeSums() {
 	for i := range p.Nets {
 		net := &p.Nets[i]
 		if net.Training.lazy && !slices.ContainsFunc(p.Order, func(j int) bool { return p.Params[j].Lazy && p.Network(j) == net }) {
-			p.Warnings.Addf(net.Optimizer.Path+".lazy", "has no effect, because it applies only to trained embedding layers that are not tied to a "+
+			p.Warnings.Addf(net.Optimizer.Path+".lazy", "lazy has no effect, because it applies only to trained embedding layers that are not tied to a "+
 				"dense layer, and the model has none")
 		}
 	}

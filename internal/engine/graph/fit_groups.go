@@ -40,7 +40,7 @@ func (p trainingFitter) fitGroups() {
 			prm.rule, prm.schedule, path = p.groupRule(g, net), p.groupSchedule(g), cmp.Or(g.Schedule.Path, path)
 		}
 		if _, m := p.Scheduled(j, 0, 1, 1); m > 0 && (net.Muon != nil || !optim.TakesMomentum(p.Rule(j))) {
-			p.errs.Addf(path+".momentum", "a momentum schedule needs the optimizer adam, adamw, or sgd or rmsprop with a momentum above 0; "+
+			p.errs.Addf(path+".momentum", "the schedule sets the momentum, which this optimizer does not support. It works with adam and adamw, and with sgd and rmsprop if their momentum is above 0; "+
 				"change the optimizer or the schedule")
 			return
 		}
@@ -67,7 +67,7 @@ func (p trainingFitter) groupRule(g *schema.Group, net *Network) optim.Rule {
 	}
 	own.fitOptimizer(p.errs)
 	if own.Rule != nil && len(own.Rule.Slots()) > len(net.Rule.Slots()) {
-		p.errs.Addf(g.Path+".momentum", "a group can use momentum only if the optimizer does; set momentum on the optimizer, "+
+		p.errs.Addf(g.Path+".momentum", "this group has a momentum, but the optimizer has none, which is not supported; set momentum on the optimizer, "+
 			"and put the other parameters in a group with momentum: 0")
 	}
 	return own.Rule
@@ -79,7 +79,7 @@ func (p trainingFitter) groupSchedule(g *schema.Group) schedule {
 	switch g.Schedule.Kind {
 	case "":
 	case "plateau":
-		p.errs.Addf(g.Path+".schedule", "plateau can only be the schedule of the whole job; move it there")
+		p.errs.Addf(g.Path+".schedule", "a parameter group cannot have a plateau schedule; make plateau the schedule of the whole job instead")
 	default:
 		return p.fitSchedule(g.Schedule)
 	}

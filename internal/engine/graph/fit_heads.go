@@ -31,10 +31,10 @@ func (p headFitter) findTargets() {
 		return
 	}
 	if s.Loss.Kind != "" || len(s.Metrics) > 0 {
-		p.errs.Addf("outputs", "cannot be combined with a top-level loss or metrics; move loss and metrics into the entries of outputs")
+		p.errs.Addf("outputs", "outputs cannot be combined with a top-level loss or metrics; move loss and metrics into the entries of outputs")
 	}
 	if !p.Recipe.Supervised {
-		p.errs.Addf("outputs", "works only with the supervised recipe; remove the recipe, or use loss instead of outputs")
+		p.errs.Addf("outputs", "the field outputs works only with the supervised recipe; remove the recipe, or use loss instead of outputs")
 	}
 	// An output can refer to a layer or to a block. Map both kinds of names to the layer that computes the output.
 	layers := map[string]string{}
@@ -53,7 +53,7 @@ func (p headFitter) findTargets() {
 		case len(names) == 1 && (o.Target == "" || names[0] == ""):
 			h.Column = 0
 		case h.Column < 0:
-			p.errs.Addf(o.Path+".target", "is %q; expected one of %s%s", o.Target, strings.Join(names, ", "), suggest.DidYouMean(o.Target, names))
+			p.errs.Addf(o.Path+".target", "the data has no target named %q; expected one of %s%s", o.Target, strings.Join(names, ", "), suggest.DidYouMean(o.Target, names))
 			continue
 		}
 		h.Truth = p.Targets[h.Column]
@@ -61,7 +61,7 @@ func (p headFitter) findTargets() {
 			h.Factor = 1
 		}
 		if !(h.Factor > 0) || !Finite(h.Factor) {
-			p.errs.Addf(o.Path+".weight", "is %v; expected a number above 0", o.Weight)
+			p.errs.Addf(o.Path+".weight", "the weight is %v, but it must be a finite number above 0", o.Weight)
 		}
 		p.Heads = append(p.Heads, h)
 	}
@@ -117,7 +117,7 @@ func (p headFitter) fitLoss(h *Head) {
 	}
 	p.checkIgnored(h)
 	if p.HasBatchLoss() {
-		p.checkGlobalBatch("the loss reads the whole global batch, ")
+		p.checkGlobalBatch("the loss is computed over the whole global batch, ")
 	}
 	if objective.Unconverted(h.Objective, n, h.Truth) {
 		p.Warnings.Addf(n.Path, "this loss reads several outputs for a normalized target, "+
@@ -131,7 +131,7 @@ func (p headFitter) checkIgnored(h *Head) {
 	switch t := h.Truth; {
 	case h.Objective == nil || !record.MasksClasses(t):
 	case t.Mixed:
-		p.errs.Addf(h.Loss.Path, "mixup would mix ignored targets with others; remove mixup or data.ignore")
+		p.errs.Addf(h.Loss.Path, "mixup cannot be combined with data.ignore, because it would blend ignored targets into the others; remove mixup or data.ignore")
 	case p.Values[h.Logits].MaxRows()*h.Objective.Rows() != t.Size():
 		p.errs.Addf(h.Loss.Path, "%s does not compute a separate term for each element of the target, so it cannot ignore individual elements; remove data.ignore", h.Loss.Kind)
 	}
@@ -149,7 +149,7 @@ func (p headFitter) checkLengths(h *Head, path string) {
 	case v.Variable && h.Truth.Along == "":
 		p.errs.Addf(path, "the output has a variable length, but the target has a fixed size; pool the positions with sequence_pool")
 	case h.Truth.Along != "" && (!v.Variable || p.Features[v.Feature].Name != h.Truth.Along):
-		p.errs.Addf(path, "the target has a value for every position of %s, but the model's output does not", h.Truth.Along)
+		p.errs.Addf(path, "the target has a value for every position of the input %s, but the model's output does not; compute the output from that input, without pooling its positions", h.Truth.Along)
 	case v.Lengths != nil:
 		p.errs.Addf(path, "the target has a value for every position of %s, but a conv1d changes the length; give it stride 1, and same: true or causal: true", h.Truth.Along)
 	}

@@ -209,7 +209,7 @@ func (p layerFitter) checkName(n schema.Node) {
 		return
 	}
 	if _, err := strconv.Atoi(n.Name); err == nil {
-		p.errs.Addf(n.Path+".name", "is %q; a name must not be a number", n.Name)
+		p.errs.Addf(n.Path+".name", "the name %q is a number, which is not allowed; add a letter to it", n.Name)
 	}
 	if _, taken := p.valueNames[n.Name]; taken {
 		p.errs.Addf(n.Path+".name", "the name %q is taken; choose another name", n.Name)

@@ -37,11 +37,11 @@ func (p layerFitter) nameTensors(s *layer.Site, layerName string, f layer.Fitted
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		switch name, field := given[key], layer.TensorsField+"."+key; {
 		case s.Int("lora_rank") > 0:
-			s.Fail(field, "cannot be combined with lora_rank, because LoRA tensors are named after their layer; set the layer's name instead")
+			s.Fail(field, "the field tensors cannot be combined with lora_rank, because LoRA tensors are named after their layer; set the layer's name instead")
 		case !slices.Contains(own, key):
 			s.Fail(field, "the layer has no tensor %q%s", key, suggest.DidYouMeanThen(key, own, "it has "+cmp.Or(strings.Join(own, ", "), "none")))
 		case name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !unicode15.IsPrint(r) }):
-			s.Fail(field, "is %q; expected a name of printable characters", name)
+			s.Fail(field, "the tensor name %q is empty or has unprintable characters; choose another name", name)
 		}
 	}
 	for _, key := range own {
@@ -71,11 +71,11 @@ func (p layerFitter) sharedParams(s *layer.Site, n schema.Node, f layer.Fitted, 
 			}
 		case !taken:
 		case !given:
-			s.Fail("", "an earlier layer has a tensor named %q too; rename one of the layers, or name the tensor in tensors to share it", names[i])
+			s.Fail("", "an earlier layer has a tensor named %q too; rename one of the layers. If they should share the tensor, list it in this layer's field tensors", names[i])
 		case j == aBuffer || i >= len(shared):
 			s.Fail(field, "the name %q is taken, and running statistics cannot be shared; choose another name", names[i])
 		case slices.Contains(shared, j):
-			s.Fail(field, "this layer already uses %q through tie", names[i])
+			s.Fail(field, "this layer already shares %q through its field tie, and cannot use it for a second tensor; choose another name", names[i])
 		default:
 			shared[i] = j
 			p.checkShared(s, n, f.Params[i], &p.Params[j])
@@ -94,7 +94,7 @@ func (p layerFitter) checkShared(s *layer.Site, n schema.Node, own layer.Param, 
 	case !slices.Equal(own.Shape, earlier.Shape):
 		s.Fail(field, "%q has shape %s in layer %s, but this layer needs %s", earlier.FullName, shapes.String(earlier.Shape), owner.OwnName(), shapes.String(own.Shape))
 	case ownFactor && s.Float(layer.LRFactor) != owner.Factor:
-		s.Fail(layer.LRFactor, "differs from the lr_factor of layer %s, with which this layer shares %q; set it on that layer, or use groups", owner.OwnName(), earlier.FullName)
+		s.Fail(layer.LRFactor, "this lr_factor differs from the lr_factor of layer %s, with which this layer shares %q; set it on that layer, or use groups", owner.OwnName(), earlier.FullName)
 	}
 }
 

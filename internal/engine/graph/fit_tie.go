@@ -45,7 +45,7 @@ func (p layerFitter) tiedParams(s *layer.Site, n schema.Node, f layer.Fitted) []
 	case len(f.Buffers) > 0:
 		s.Fail(layer.TieField, "%s has running statistics, which cannot be tied; use layer_norm or group_norm", n.Kind)
 	case ownFactor && s.Float(layer.LRFactor) != owner.Factor:
-		s.Fail(layer.LRFactor, "differs from the lr_factor of layer %s, whose parameters this layer uses; set it on that layer instead", name)
+		s.Fail(layer.LRFactor, "this lr_factor differs from the lr_factor of layer %s, whose parameters this layer uses; set it on that layer instead", name)
 	}
 	return tied
 }

@@ -43,7 +43,7 @@ func (n *Network) fitOptimizer(errs *schema.Errors) {
 			ClipNorm: a.Float("clip_norm"), ClipValue: a.Float("clip_value"), EMA: a.Float("ema"), MaxNorm: a.Float("max_norm"), lazy: a.Bool("lazy")}
 	}
 	if n.Training.lazy && n.Training.EMA > 0 {
-		errs.Addf(n.Optimizer.Path+".ema", "does not work with lazy, because the average of every row changes in every step; remove one of the two")
+		errs.Addf(n.Optimizer.Path+".ema", "ema does not work with lazy, because lazy updates only some embedding rows in a step, and the moving average changes all of them; remove ema or lazy")
 	}
 }
 
@@ -52,7 +52,7 @@ func (n *Network) fitOptimizer(errs *schema.Errors) {
 func (p trainingFitter) warnOfAverage(net *Network) {
 	steps := p.Spec.Total()
 	if left := detmath.Power(net.Training.EMA, steps); steps > 0 && left > 0.1 {
-		p.Warnings.Addf(net.Optimizer.Path+".ema", "is %v, so after %d steps the initial parameters still make up %.0f %% of the averaged model; "+
+		p.Warnings.Addf(net.Optimizer.Path+".ema", "the decay of the moving average is %v, so after %d steps the initial parameters still make up %.0f %% of the averaged model; "+
 			"lower ema, or train longer",
 			net.Training.EMA, steps, 100*left)
 	}
@@ -108,7 +108,7 @@ func (p trainingFitter) fitEarlyStop() {
 func (p trainingFitter) fitWatch(a schema.Args, path string) *watch {
 	w := &watch{name: a.Text("metric"), metric: -1, delta: a.Float("min_delta"), patience: a.Int("patience")}
 	if !p.Spec.Tested {
-		p.errs.Addf(path, "needs an evaluation after every epoch; give the job validation data, as in %s", remedy.Set("data.validation.fraction", 0.1))
+		p.errs.Addf(path, "this setting needs an evaluation after every epoch, but the job has no data to evaluate on; give the job validation data, as in %s", remedy.Set("data.validation.fraction", 0.1))
 	}
 	if w.name == "loss" {
 		return w
@@ -117,7 +117,7 @@ func (p trainingFitter) fitWatch(a schema.Args, path string) *watch {
 	w.metric = slices.Index(names, w.name)
 	if w.metric < 0 {
 		names = append([]string{"loss"}, names...)
-		p.errs.Addf(path+".metric", "is %q, which the job does not compute; expected one of %s%s", w.name, strings.Join(names, ", "), suggest.DidYouMean(w.name, names))
+		p.errs.Addf(path+".metric", "the job does not compute the metric %q; expected one of %s%s", w.name, strings.Join(names, ", "), suggest.DidYouMean(w.name, names))
 		return w
 	}
 	w.Higher = w.metric < len(names)-len(p.Recipe.Numbers) && objective.HigherIsBetter(w.name)
@@ -141,7 +141,7 @@ func (p trainingFitter) applyGroups() {
 	}
 	for j, g := range p.Spec.Groups {
 		if !used[j] {
-			p.errs.Addf(g.Path+".match", "matches no parameter, or only parameters that belong to earlier groups; the parameter names are %s", p.paramNames())
+			p.errs.Addf(g.Path+".match", "the pattern matches no parameter, or only parameters that belong to earlier groups; the parameter names are %s", p.paramNames())
 		}
 	}
 	for i := range p.Nodes {
@@ -182,10 +182,10 @@ func (p trainingFitter) fitLocalSteps() {
 		Restart: a.Text("optimizer_state") == "restart"}
 	for _, net := range p.Nets {
 		if net.Training.EMA > 0 {
-			p.errs.Addf(net.Optimizer.Path+".ema", "does not work with local_steps, whose outer optimizer already averages the parameters; remove one of the two")
+			p.errs.Addf(net.Optimizer.Path+".ema", "ema does not work with local_steps, whose outer optimizer already averages the parameters; remove one of the two")
 		}
 		if p.Local.Restart && net.Optimizer.Kind == "adadelta" {
-			p.errs.Addf(n.Path+".optimizer_state", "restart would reset the step sizes of adadelta in every round; use average, or another optimizer")
+			p.errs.Addf(n.Path+".optimizer_state", "restart would reset the step sizes of adadelta each time the workers combine their models; set optimizer_state to average, or use another optimizer")
 		}
 	}
 }
@@ -195,7 +195,7 @@ func (p trainingFitter) checkQuantized() {
 	switch s := &p.Spec; {
 	case !s.Quantized():
 	case s.GradientBits != 4 && s.GradientBits != 8 && s.GradientBits != 16:
-		p.errs.Addf("gradients", "cannot be quantized to %d bits; expected 32, 16, 8 or 4", s.GradientBits)
+		p.errs.Addf("gradients", "gradients cannot be quantized to %d bits; expected 32, 16, 8 or 4", s.GradientBits)
 	case !s.Exact:
 		p.errs.Addf("gradients", "int%d needs exact arithmetic; remove either arithmetic: fast or the field gradients", s.GradientBits)
 	}

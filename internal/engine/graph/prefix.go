@@ -75,7 +75,7 @@ func (p compiler) findPrefix() {
 		obstacle = "no record can begin with these tokens"
 	}
 	if obstacle != "" {
-		p.Warnings.Addf("shared_prefix", "every record is computed in full, because %s", obstacle)
+		p.Warnings.Addf("shared_prefix", "the tokens that all records begin with are computed again for every record instead of once, because %s", obstacle)
 		return
 	}
 

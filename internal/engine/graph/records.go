@@ -17,24 +17,24 @@ import (
 func CheckInput(spec *Spec, in record.Input, errs *schema.Errors) {
 	p := &Plan{Features: in.AllFeatures(), Targets: in.AllTargets()}
 	if len(spec.Model) == 0 {
-		errs.Addf("model", "has no layers; give at least one, such as dense")
+		errs.Addf("model", "the model has no layers; give at least one, such as dense")
 	}
 	if spec.Lanes < 1 {
-		errs.Addf("lanes", "is %d; expected at least 1", spec.Lanes)
+		errs.Addf("lanes", "the number of lanes (slices of the batch) is %d, but it must be at least 1", spec.Lanes)
 	}
 	for i, f := range p.Features {
 		switch {
 		case slices.ContainsFunc(f.Shape, func(d int) bool { return d < 1 }):
 			errs.Addf("data", "the records have shape %s; every axis must be at least 1", shapes.String(f.Shape))
 		case f.Name == "" || slices.ContainsFunc(p.Features[:i], func(o record.Feature) bool { return o.Name == f.Name }):
-			errs.Addf("data", "input %q needs a unique, non-empty name", f.Name)
+			errs.Addf("data", "the input name %q is empty or is used twice; give each input a name of its own", f.Name)
 		case f.Variable && (len(f.Shape) == 0 || len(f.Shape) == 1 && f.Tokens == 0):
 			errs.Addf("data", "input %s has a variable length, so it needs the shape (positions, features), or (positions) for tokens", f.Name)
 		}
 	}
 	for i, t := range p.Targets {
 		if f := p.LengthsOf(i); t.Along != "" && (f < 0 || len(t.Shape) == 0 || t.Shape[0] != p.Features[f].Shape[0]) {
-			errs.Addf("data", "target %s has a value for each position of %q, which must be an input of variable length with the same maximum length", t.Name, t.Along)
+			errs.Addf("data", "target %s has a value for each position of %q, but there is no input of that name with a variable length and the same maximum length as the target", t.Name, t.Along)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func (p *Plan) CheckInputs(b *record.Batch, rows int) error {
 			n = c.Offsets[rows] * shapes.Size(f.Shape[1:])
 		}
 		if f.Tokens > 0 && len(c.I32) < n || f.Tokens == 0 && len(c.F32) < n {
-			return fmt.Errorf("nn: a batch of %d rows has too few inputs of shape %s", rows, shapes.String(f.Shape))
+			return fmt.Errorf("nn: the batch has %d rows, but its input holds too few values for that many records of shape %s", rows, shapes.String(f.Shape))
 		}
 		if token, ok := Outside(c.I32[:min(n, len(c.I32))], f.Tokens); ok && f.Tokens > 0 {
 			return fmt.Errorf("nn: token %d is outside the vocabulary of %d tokens", token, f.Tokens)
@@ -65,7 +65,7 @@ func (p *Plan) CheckInputs(b *record.Batch, rows int) error {
 
 func checkOffsets(offsets []int, rows, maxLength int) error {
 	if len(offsets) <= rows || offsets[0] != 0 {
-		return fmt.Errorf("%d rows need %d offsets that begin at 0", rows, rows+1)
+		return fmt.Errorf("the row offsets are too few or do not begin at 0; %d rows need %d offsets", rows, rows+1)
 	}
 	for r := range rows {
 		if n := offsets[r+1] - offsets[r]; n < 0 || n > maxLength {

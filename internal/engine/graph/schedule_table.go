@@ -48,7 +48,7 @@ func checkTable(a schema.Args, path string, errs *schema.Errors) {
 	}
 	for i, n := range []int{len(at), len(a.Floats("momentum"))} {
 		if n > 0 && n != parts {
-			errs.Addf(path+[]string{".at", ".momentum"}[i], "has %d numbers; expected one for each of the %d factors", n, parts)
+			errs.Addf(path+[]string{".at", ".momentum"}[i], "this list has %d numbers, but the list factors has %d; give one number for each factor", n, parts)
 		}
 	}
 	for i, part := range at {
@@ -59,7 +59,7 @@ func checkTable(a schema.Args, path string, errs *schema.Errors) {
 		parts = part + 1
 	}
 	if n := a.Int("length"); n > 0 && n < parts {
-		errs.Addf(path+".length", "is %d, but the schedule has %d intervals; raise length or remove it", n, parts)
+		errs.Addf(path+".length", "length is %d, but the schedule's table already covers %d intervals; raise length or remove it", n, parts)
 	}
 }
 

@@ -62,7 +62,7 @@ func (p *Plan) takeOptimizerStart() error {
 		CopyTensor(given[p.slotName(j, stepsSlot)], count[:], 0)
 		steps := float64(count[0])
 		if steps != math.Floor(steps) || steps < 0 || steps > maxEarlierSteps {
-			return fmt.Errorf("nn: tensor %q is %v; expected a whole number from 0 to %d", p.slotName(j, stepsSlot), steps, maxEarlierSteps)
+			return fmt.Errorf("nn: tensor %q holds the optimizer's step count, which is %v; expected a whole number from 0 to %d", p.slotName(j, stepsSlot), steps, maxEarlierSteps)
 		}
 		start.Steps = int(steps)
 	}

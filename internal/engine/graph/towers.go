@@ -58,7 +58,7 @@ func (p headFitter) findTowers() {
 		name := args.Text(role)
 		f := slices.Index(names, name)
 		if f < 0 || slices.Contains(p.TowerInputs, f) {
-			p.errs.Addf(n.Path+"."+role, "is %q; expected an input that no other role of the loss uses, one of %s%s", name, strings.Join(names, ", "), suggest.DidYouMean(name, names))
+			p.errs.Addf(n.Path+"."+role, "%q is not an input, or the loss already uses it; anchor and positive must be two different inputs out of %s%s", name, strings.Join(names, ", "), suggest.DidYouMean(name, names))
 			return
 		}
 		p.TowerInputs = append(p.TowerInputs, f)
@@ -121,7 +121,7 @@ func (p layerFitter) withTowers() []schema.Node {
 			for j, from := range n.From {
 				n.From[j] = rename(from)
 				if t == 0 && slices.Contains(inputs[1:], from) {
-					p.errs.Addf(n.Path+".from", "names %s, but with contrastive the model reads only %s, and is then applied to the other inputs too; "+
+					p.errs.Addf(n.Path+".from", "the layer reads the input %s, but with the contrastive loss the model reads only %s, and is then applied to the other inputs too; "+
 						"remove the from field", from, inputs[0])
 				}
 			}

@@ -35,7 +35,7 @@ func fitAttention(s *Site) Fitted {
 	}
 	l := Attention{steps: in[0], dim: in[1], heads: s.Int("heads"), causal: s.Bool("causal")}
 	if l.dim%l.heads != 0 {
-		s.Fail("heads", "is %d; the number of heads must divide the %d features", l.heads, l.dim)
+		s.Fail("heads", "the input has %d features, which is not divisible by %d heads; change the number of heads or of features", l.dim, l.heads)
 		return Fitted{}
 	}
 	zeros := Init{Kind: "zeros"}

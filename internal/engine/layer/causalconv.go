@@ -2,6 +2,7 @@ package layer
 
 import (
 	"github.com/lockstep-ml/lockstep/internal/engine/schema"
+	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -23,7 +24,7 @@ func causalConvKind() LayerKind {
 		Fit: func(s *Site) Fitted {
 			in, ok := s.one("causal_conv")
 			if ok && len(in) != 2 {
-				s.Fail("", "causal_conv needs an input of shape (positions, features)")
+				s.Fail("", "causal_conv needs an input of shape (positions, features), but its input has shape %s", shapes.String(in))
 			}
 			if !ok || len(in) != 2 {
 				return Fitted{}

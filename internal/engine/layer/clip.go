@@ -16,7 +16,7 @@ func clipKind() LayerKind {
 			}
 			switch low, high := float32(s.Float("min")), float32(s.Float("max")); {
 			case low >= high:
-				s.Fail("max", "is %v; it must be above min, %v", s.Float("max"), s.Float("min"))
+				s.Fail("max", "max (%v) is not greater than min (%v); raise max or lower min", s.Float("max"), s.Float("min"))
 				return Fitted{}
 			case low == 0 && high == 6:
 				return Fitted{Layer: Activation{Act: tensor.ActReLU6, Fuses: true}, Out: in}

@@ -126,7 +126,7 @@ const maxBroadcast = 1 << 30
 func (s *Site) broadcasts(kind string, x ...autodiff.Value) bool {
 	shape, ok := autodiff.Broadcast(x...)
 	if !ok {
-		s.Fail("from", "%s needs inputs of the same shape, or shapes that differ only by axes of length 1, counted from the last; they are %s", kind, shapesString(x))
+		s.Fail("from", "%s cannot broadcast its inputs, which have the shapes %s; counted from the last axis, their lengths must be equal or 1", kind, shapesString(x))
 		return false
 	}
 	return s.fits(kind, shape, maxBroadcast)

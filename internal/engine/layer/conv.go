@@ -67,7 +67,7 @@ func fitConv2d(s *Site) Fitted {
 // input. It fails for a kernel of even size.
 func (s *Site) same(c *tensor.Conv) bool {
 	if c.KH%2 == 0 || c.KW%2 == 0 {
-		s.Fail("same", "needs a kernel of odd size, not %d x %d", c.KH, c.KW)
+		s.Fail("same", "same: true needs a kernel of odd size, but the kernel is %d x %d; change the kernel, or set padding instead", c.KH, c.KW)
 		return false
 	}
 	c.PadH, c.PadW = c.DilH*(c.KH-1)/2, c.DilW*(c.KW-1)/2
@@ -78,11 +78,11 @@ func (s *Site) same(c *tensor.Conv) bool {
 // the convolution layer with its parameters.
 func (s *Site) fitConv(c tensor.Conv) Fitted {
 	if c.InC%c.Groups != 0 || c.OutC%c.Groups != 0 {
-		s.Fail("groups", "is %d; it must divide the %d input channels and the %d filters", c.Groups, c.InC, c.OutC)
+		s.Fail("groups", "%s", groupsFault(c.Groups, c.InC, c.OutC))
 		return Fitted{}
 	}
 	if c.H+2*c.PadH < c.DilH*(c.KH-1)+1 || c.W+2*c.PadW < c.DilW*(c.KW-1)+1 {
-		s.Fail("kernel", "a filter of %d x %d does not fit into the image of %d x %d", c.KH, c.KW, c.H, c.W)
+		s.Fail("kernel", "a filter of %d x %d does not fit into the image of %d x %d; use a smaller kernel or dilation, or add padding", c.KH, c.KW, c.H, c.W)
 		return Fitted{}
 	}
 	taps := c.KH * c.KW

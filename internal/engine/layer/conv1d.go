@@ -126,9 +126,9 @@ func (s *Site) windowFits(w window, n int) bool {
 	text, in := s.at.Input, s.In[0]
 	switch {
 	case s.Bool("same") && w.kernel%2 == 0:
-		s.Fail("same", "needs a kernel of odd size, not %d; causal keeps the length with any kernel", w.kernel)
+		s.Fail("same", "same: true needs a kernel of odd size, but the kernel is %d; change the kernel, or use causal: true, which keeps the length with any kernel", w.kernel)
 	case n+w.before+w.after < w.reach():
-		s.Fail("kernel", "a filter that spans %d positions does not fit into a sequence of %d; shorten it, or add padding", w.reach(), n)
+		s.Fail("kernel", "a filter that spans %d positions does not fit into a sequence of %d positions; use a smaller kernel, or add padding", w.reach(), n)
 	default:
 		if s.Bool("causal") && !s.variable() && in.Padding == nil && text.Tokens > 0 && slices.Equal(text.Shape, in.Shape[:1]) && n != in.Shape[0] {
 			s.warn("conv1d treats the positions of the text as channels, so it reads later tokens although it is causal; put transpose before and after it")

@@ -51,10 +51,10 @@ func fitConvTranspose(s *Site) Fitted {
 	c.W = (in[2]-1)*c.StrideW - 2*c.PadW + c.DilW*(c.KW-1) + 1 + addW
 	switch {
 	case c.InC%c.Groups != 0 || c.OutC%c.Groups != 0:
-		s.Fail("groups", "is %d; it must divide the %d input channels and the %d filters", c.Groups, c.OutC, c.InC)
+		s.Fail("groups", "%s", groupsFault(c.Groups, c.OutC, c.InC))
 		return Fitted{}
 	case addH >= c.StrideH || addW >= c.StrideW:
-		s.Fail("output_padding", "is %d x %d; it must be less than the stride of %d x %d", addH, addW, c.StrideH, c.StrideW)
+		s.Fail("output_padding", "the output padding of %d x %d is too large; it must be less than the stride of %d x %d", addH, addW, c.StrideH, c.StrideW)
 		return Fitted{}
 	case c.H < 1 || c.W < 1 || c.OutH() != in[1] || c.OutW() != in[2]:
 		s.Fail("padding", "the padding crops away the whole output for an input image of %d x %d; reduce the padding", in[1], in[2])

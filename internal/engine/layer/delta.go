@@ -62,7 +62,14 @@ func fitDeltaRule(s *Site) Fitted {
 	}
 	first := s.In[0]
 	if len(s.In) != 3 || len(first.Shape) != 2 || l.heads%l.keyHeads != 0 {
-		s.Fail("", "gated_delta_rule needs three inputs of shape (positions, features), and heads must be a multiple of key_heads")
+		switch {
+		case len(s.In) != 3:
+			s.Fail("", "gated_delta_rule needs three inputs, but its from field lists %d", len(s.In))
+		case len(first.Shape) != 2:
+			s.Fail("", "gated_delta_rule needs inputs of shape (positions, features), but its first input has shape %s", shapes.String(first.Shape))
+		default:
+			s.Fail("", "heads (%d) is not a multiple of key_heads (%d); change one of them", l.heads, l.keyHeads)
+		}
 		return Fitted{}
 	}
 	steps, features := first.Shape[0], first.Shape[1]
@@ -74,7 +81,7 @@ func fitDeltaRule(s *Site) Fitted {
 	}
 	gate := []int{steps, l.heads}
 	if slices.ContainsFunc(s.In[1:], func(v record.Value) bool { return !slices.Equal(v.Shape, gate) || v.Variable != first.Variable }) {
-		s.Fail("from", "the second and the third input must have shape %s, with a number for each position and head", shapes.String(gate))
+		s.Fail("from", "the second or the third input has the wrong shape; both gates must have shape %s, with a number for each position and head", shapes.String(gate))
 		return Fitted{}
 	}
 	// These initial values make the decay α about 0.95.

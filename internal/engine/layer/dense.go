@@ -49,7 +49,7 @@ func fitDense(s *Site) Fitted {
 	last := len(in) - 1
 	d := Dense{In: in[last], Out: s.Int("units"), Each: shapes.Size(in[:last]), Bias: s.Bool("bias"), Softcap: float32(s.Float("softcap"))}
 	if d.Softcap > 0 && s.Int("lora_rank") > 0 {
-		s.Fail("softcap", "cannot be combined with lora_rank; use the layers divide, tanh and multiply instead")
+		s.Fail("softcap", "softcap cannot be combined with lora_rank; use the layers divide, tanh and multiply instead")
 	}
 	if !s.Has("units") {
 		d.Out = s.inferUnits(d.Each)
@@ -73,7 +73,7 @@ func (s *Site) inferUnits(rows int) int {
 		n /= rows
 	}
 	if n == 0 {
-		s.Fail("units", "is missing; set the number of outputs, which can be left out only for a layer that predicts a target")
+		s.Fail("units", "the number of outputs is missing; set units. It can be left out only for a layer that predicts a target")
 	}
 	s.Args["units"] = n
 	return n

@@ -42,19 +42,20 @@ func embeddingKind() LayerKind {
 
 func fitEmbedding(s *Site) Fitted {
 	if len(s.In) != 1 || s.In[0].Tokens == 0 && s.Int("tokens") == 0 {
-		s.Fail("", "embedding reads tokens, but its input is numbers; make it the first layer, and use data with text or ids, or set the field tokens if the numbers are ids")
+		s.Fail("", "embedding reads tokens, but its input is numbers. Make it the first layer, and use data with text or ids. "+
+			"If the numbers are ids, set the layer's field tokens to the size of the vocabulary")
 		return Fitted{}
 	}
 	in := s.In[0]
 	if n := s.Int("tokens"); n > 0 && n < in.Tokens {
-		s.Fail("tokens", "is %d, but the vocabulary has %d tokens; raise tokens or remove it", n, in.Tokens)
+		s.Fail("tokens", "the embedding has only %d rows, but the vocabulary has %d tokens; raise tokens or remove it", n, in.Tokens)
 	}
 	in.Tokens = max(in.Tokens, s.Int("tokens"))
 	l := Embedding{dim: s.Int("dim"), Each: shapes.Size(in.Shape), Column: s.Int("column"), Columns: shapes.Size(in.Shape)}
 	l.size = in.Tokens * l.dim
 	f := Fitted{Out: append(slices.Clone(in.Shape), l.dim)}
 	if l.Column >= l.Columns {
-		s.Fail("column", "is %d, but the input has only the columns 0 to %d", l.Column, l.Columns-1)
+		s.Fail("column", "there is no column %d; the input has only the columns 0 to %d", l.Column, l.Columns-1)
 	}
 	if l.Column >= 0 {
 		l.Each, f.Out = 1, []int{l.dim}
@@ -122,7 +123,7 @@ func tokenTypesKind() LayerKind {
 			}
 			l.Columns, l.size = shapes.Size(position), l.types*l.dim
 			if len(s.In) != 1 || in.Tokens == 0 || l.Columns > 2 {
-				s.Fail("", "token_types reads the tokens of a text or of a pair of texts; name that input in its from field")
+				s.Fail("", "the input of token_types is not the tokens of a text or of a pair of texts; name the model's text input in the layer's from field")
 			}
 			return Fitted{Layer: l, Out: out, KeepInts: []int{l.Each},
 				Params: []Param{{Name: "weight", Shape: []int{l.types, l.dim}, Init: Init{Kind: "normal"}}}}

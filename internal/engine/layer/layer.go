@@ -185,6 +185,14 @@ func (s *Site) Fail(field, format string, args ...any) {
 	s.at.Errs.Addf(path, format, args...)
 }
 
+// groupsFault explains why the channels and filters of a convolution cannot be split into the given number of groups.
+func groupsFault(groups, channels, filters int) string {
+	if channels%groups != 0 {
+		return fmt.Sprintf("the input has %d channels, which is not divisible by %d groups; choose a number of groups that divides both the channels and the %d filters", channels, groups, filters)
+	}
+	return fmt.Sprintf("the layer has %d filters, which is not divisible by %d groups; choose a number of groups that divides both the filters and the %d input channels", filters, groups, channels)
+}
+
 // one checks that the layer has exactly one input and that it holds numbers, not tokens. It returns the input's shape.
 // If the check fails, it records an error and returns false.
 func (s *Site) one(kind string) ([]int, bool) {
@@ -241,7 +249,7 @@ func (s *Site) pair(name string) (h, w int) {
 	case 2:
 		return v[0], v[1]
 	default:
-		s.Fail(name, "has %d numbers; give one, or [height, width]", len(v))
+		s.Fail(name, "the list has %d numbers; give one number for both axes, or two as [height, width]", len(v))
 		return 1, 1
 	}
 }

@@ -25,7 +25,7 @@ func addKind() LayerKind {
 			}
 			for _, v := range s.In[1:] {
 				if !slices.Equal(v.Shape, s.In[0].Shape) {
-					s.Fail("from", "add needs inputs of the same shape; they are %s and %s; in a residual block, a shortcut can change the shape of its input",
+					s.Fail("from", "add needs inputs of the same shape, but they are %s and %s. If this is a residual block, give it a shortcut whose layers produce the same shape as the block's layers",
 						shapes.String(s.In[0].Shape), shapes.String(v.Shape))
 					return Fitted{}
 				}
@@ -97,7 +97,11 @@ func fitConcat(s *Site) Fitted {
 		return Fitted{}
 	}
 	if len(s.In) < 2 || axis < 0 || axis >= len(first) {
-		s.Fail("", "concat needs at least two inputs that have axis %d, as in from: [a, b]", axis)
+		if len(s.In) < 2 {
+			s.Fail("", "concat has only one input, but it needs at least two inputs, as in from: [a, b]")
+		} else {
+			s.Fail("", "concat cannot join along axis %d, because its first input of shape %s has no such axis; axes are counted from 0", axis, shapes.String(first))
+		}
 		return Fitted{}
 	}
 	for _, v := range s.In {
@@ -106,7 +110,7 @@ func fitConcat(s *Site) Fitted {
 			same[axis] = first[axis]
 		}
 		if !slices.Equal(same, first) {
-			s.Fail("from", "concat joins along axis %d, so the other axes must be equal; the inputs are %s and %s", axis, shapes.String(first), shapes.String(v.Shape))
+			s.Fail("from", "concat joins along axis %d, so the other axes must be equal, but the inputs have the shapes %s and %s", axis, shapes.String(first), shapes.String(v.Shape))
 			return Fitted{}
 		}
 	}

@@ -154,7 +154,7 @@ func fitGroupNorm(s *Site) Fitted {
 	}
 	groups := s.Int("groups")
 	if len(in) == 0 || in[0]%groups != 0 {
-		s.Fail("groups", "is %d; it must divide the number of channels of the input, which has shape %s", groups, shapes.String(in))
+		s.Fail("groups", "the number of channels (the first axis of the input shape %s) is not divisible by %d groups; change groups", shapes.String(in), groups)
 		return Fitted{}
 	}
 	l := groupNorm{channels: in[0], groups: groups, plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon"))}

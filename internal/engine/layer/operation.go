@@ -142,7 +142,7 @@ func fitGather(s *Site) Fitted {
 	result, source, ok := autodiff.GatherShapes(x[0], x[1])
 	switch {
 	case !ok:
-		s.Fail("from", "gather needs rows (…, n) and indices (…, m) whose other axes are equal or of length 1; its inputs are %s", shapesString(x))
+		s.Fail("from", "the inputs of gather have the shapes %s, which do not match; all axes except the last must be equal in both inputs, or have length 1", shapesString(x))
 	case source[len(source)-1] > maxIndices:
 		s.Fail("from", "gather can pick from at most %d elements, but the last axis has %d", maxIndices, source[len(source)-1])
 	case s.fits("gather", result, maxBroadcast) && s.fits("gather", source, maxBroadcast):
@@ -193,7 +193,7 @@ func fitMatMul(s *Site) Fitted {
 		b = b.Transpose(append(order, rows+1, rows)...)
 	}
 	if rows < 0 || len(a.Shape) != rows+2 || !slices.Equal(a.Shape[:rows], b.Shape[:rows]) || a.Shape[rows+1] != b.Shape[rows] {
-		s.Fail("from", "matmul needs matrices (…, m, k) and (…, k, n), or (…, n, k) if transposed; its inputs are %s", shapesString(x))
+		s.Fail("from", "matmul cannot multiply inputs of the shapes %s; it needs matrices (…, m, k) and (…, k, n). With transposed: true, the second must be (…, n, k)", shapesString(x))
 		return Fitted{}
 	}
 	if !s.fits("matmul", slices.Concat(a.Shape[:rows+1], b.Shape[rows+1:]), maxBroadcast) {
@@ -232,7 +232,7 @@ func constantValueKind() LayerKind {
 func (s *Site) expandRuns(starts []float64) (values []float64) {
 	runs, step := s.Ints("runs"), s.Float("step")
 	if len(runs) != len(starts) {
-		s.Fail("runs", "has %d lengths; expected one for each of the %d elements", len(runs), len(starts))
+		s.Fail("runs", "the list `runs` has %d entries, but the list `of` has %d; give one run length for each number in `of`", len(runs), len(starts))
 		return starts
 	}
 	for i, n := range runs {
@@ -271,7 +271,7 @@ func fitParameter(s *Site) Fitted {
 	if w.Init.Deviation > 0 {
 		w.Init.Kind = "normal"
 		if w.Init.Value != 0 {
-			s.Fail("initial", "cannot be combined with deviation; choose one of them, and use an add layer if you need an offset")
+			s.Fail("initial", "initial and deviation are both set, but a parameter starts either constant or random; choose one of them, and use an add layer if you need an offset")
 		}
 	}
 	if !s.fits("parameter", w.Shape, maxBroadcast) {

@@ -45,7 +45,7 @@ func packKind() LayerKind {
 			Summary: "removes the padding from a sequence, so that later layers skip it. It takes `from: [length, x]`, where `length` is an input that `data.lengths` lists"},
 		Fit: func(s *Site) Fitted {
 			if len(s.In) != 2 || !s.In[0].Variable || s.In[0].Tokens != 1 {
-				s.Fail("from", "pack needs from: [length, x], where length is an input that data.lengths names")
+				s.Fail("from", "pack has the wrong inputs; it needs from: [length, x], where length is an input that is listed in data.lengths, and x is the padded sequence")
 				return Fitted{}
 			}
 			x, steps := s.In[1], s.In[0].Shape[0]
@@ -74,7 +74,7 @@ func unpackKind() LayerKind {
 			"zeros. It takes `from: [length, x]`"},
 		Fit: func(s *Site) Fitted {
 			if len(s.In) != 2 || !s.In[0].Variable || s.In[0].Tokens != 1 || !s.In[1].Variable || s.In[1].Tokens > 0 {
-				s.Fail("from", "unpack needs from: [length, x], where x is computed from the result of pack with that length")
+				s.Fail("from", "unpack has the wrong inputs; it needs from: [length, x], where x comes from an earlier pack layer, and length is the input that this pack layer read")
 				return Fitted{}
 			}
 			in := s.In[1].Shape

@@ -71,13 +71,15 @@ func skipsPadding(axis int, adapt paddingStrategy, k LayerKind) LayerKind {
 func (s *Site) checkToken(m mask) {
 	switch in := s.at.Input; {
 	case in.Shape == nil && !s.variable():
-		s.Fail("padding", "works only if tokens are the network's only input; with several inputs, "+
+		s.Fail("padding", "the field padding works only if tokens are the network's only input; with several inputs, "+
 			"hide the padding with the mask of dot_product_attention, or multiply by a mask")
 	case in.Shape == nil:
-		s.Fail("padding", "is not needed, because named inputs are not padded; remove the field")
-	case in.Tokens <= m.token || shapes.Size(in.Shape) != m.steps:
-		s.Fail("padding", "the padding token %d must be in the vocabulary, and the input must have one token for each of the %d positions, "+
-			"but the records have shape %s and a vocabulary of %d tokens", m.token, m.steps, shapes.String(in.Shape), in.Tokens)
+		s.Fail("padding", "the field padding is not needed, because the inputs in data.inputs are not padded; remove the field")
+	case in.Tokens <= m.token:
+		s.Fail("padding", "the padding token %d is not in the model's vocabulary of %d tokens; give the id of the padding token, or remove the field", m.token, in.Tokens)
+	case shapes.Size(in.Shape) != m.steps:
+		s.Fail("padding", "the layer cannot tell which of its %d positions are padding, because the model's input of shape %s "+
+			"does not have one token for each position; remove the field", m.steps, shapes.String(in.Shape))
 	}
 }
 

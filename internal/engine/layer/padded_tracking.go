@@ -18,7 +18,7 @@ func (s *Site) paddingAfter(kind string, f Fitted) *record.Padding {
 		return nil
 	}
 	if s.sumsPadding(kind) {
-		s.warn(kind + " along the positions includes the padding of texts, so results depend on data.length; sequence_pool and attention leave it out")
+		s.warn(kind + " along the positions includes the padding of texts, so results depend on data.length; use sequence_pool or attention, which ignore the padding")
 		return &record.Padding{Axis: -1}
 	}
 	in, mixed := s.In[i], &record.Padding{Axis: -1, MixedBy: kind}

@@ -22,7 +22,7 @@ func permuteKind() LayerKind {
 			}
 			for axis := range order {
 				if !slices.Contains(order, axis) {
-					s.Fail("order", "is %s; it must list every axis once, counted from 0", shapes.String(s.Ints("order")))
+					s.Fail("order", "the order %s leaves out an axis; it must list every axis once, counted from 0", shapes.String(s.Ints("order")))
 					return Fitted{}
 				}
 			}
@@ -43,7 +43,7 @@ func expandKind() LayerKind {
 			for i, d := range s.In[0].Shape {
 				shape[i] = cmp.Or(shape[i], d)
 				if d != 1 && d != shape[i] {
-					s.Fail("shape", "would change an axis of length %d to %d; only axes of length 1 can be broadcast", d, shape[i])
+					s.Fail("shape", "expand cannot change an axis of length %d to %d; only axes of length 1 can be broadcast", d, shape[i])
 					return Fitted{}
 				}
 			}
@@ -63,9 +63,9 @@ func (s *Site) perAxis(kind, field string) ([]int, bool) {
 	switch {
 	case !ok:
 	case len(numbers) != hidden+len(in):
-		s.Fail(field, "has %d numbers, but the input has %d axes; give one for each", len(numbers), hidden+len(in))
+		s.Fail(field, "the list has %d numbers, but the input has %d axes; give one number for each axis", len(numbers), hidden+len(in))
 	case hidden > 0 && numbers[0] != 0:
-		s.Fail(field, "must begin with 0, because the first axis has a variable length")
+		s.Fail(field, "the list must begin with 0, because the input's first axis has a variable length and cannot be changed")
 	default:
 		return slices.Clone(numbers[hidden:]), true
 	}

@@ -103,12 +103,12 @@ func fitPool(s *Site, kind string, takeMax bool) Fitted {
 		c.StrideW = c.KW
 	}
 	if c.PadH > c.KH/2 || c.PadW > c.KW/2 {
-		s.Fail("padding", "is %d x %d, but it can be at most half the window of %d x %d", c.PadH, c.PadW, c.KH, c.KW)
+		s.Fail("padding", "the padding of %d x %d is too large; it can be at most half the window of %d x %d", c.PadH, c.PadW, c.KH, c.KW)
 		return Fitted{}
 	}
 	c.Ceil = s.Bool("ceil_mode")
 	if c.OutH() < 1 || c.OutW() < 1 {
-		s.Fail("size", "a window of %d x %d does not fit into the image of %d x %d", c.KH, c.KW, c.H, c.W)
+		s.Fail("size", "a window of %d x %d does not fit into the image of %d x %d; use a smaller size, or downsample less in earlier layers", c.KH, c.KW, c.H, c.W)
 		return Fitted{}
 	}
 	out := []int{c.C, c.OutH(), c.OutW()}

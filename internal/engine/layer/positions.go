@@ -48,7 +48,7 @@ func fitCountedPositions(s *Site) Fitted {
 	l := positions{steps: in[0], dim: in[1], offset: s.Int("offset")}
 	l.size = cmp.Or(s.Int("size"), l.offset+l.steps)
 	if l.size < l.offset+l.steps {
-		s.Fail("size", "the layer has vectors for %d positions, but the input may have %d; lower the input's maximum length", l.size-l.offset, l.steps)
+		s.Fail("size", "the layer has vectors for %d positions, but the input may have %d positions; lower the input's maximum length, or raise size", l.size-l.offset, l.steps)
 		return Fitted{}
 	}
 	f := Fitted{Out: in, Sequence: KeepsLength}

@@ -19,10 +19,13 @@ type skippingPositions struct {
 func fitSkippingPositions(s *Site) Fitted {
 	switch {
 	case len(s.In) != 2 || s.In[1].Tokens == 0 || !s.In[0].Variable || !s.In[1].Variable:
-		s.Fail("from", "skip_token needs a sequence of variable length and its tokens, as in from: [x, tokens]")
+		s.Fail("from", "the layer's inputs do not fit skip_token, which needs two: a sequence of variable length, and the token ids that it was computed from, as in from: [x, tokens]")
 		return Fitted{}
-	case s.Int("offset") == 0 || s.Text("kind") != "learned":
-		s.Fail("skip_token", "the skipped token uses the learned position vector just before the offset, so set kind to learned, and offset to at least 1")
+	case s.Text("kind") != "learned":
+		s.Fail("skip_token", "skip_token cannot be used with %s positions; set kind to learned, or remove skip_token", s.Text("kind"))
+		return Fitted{}
+	case s.Int("offset") == 0:
+		s.Fail("skip_token", "skip_token cannot be used while offset is 0; set offset to at least 1, which reserves a position vector for the skipped token")
 		return Fitted{}
 	}
 	first := *s

@@ -36,7 +36,7 @@ func fitRelativeBias(s *Site) Fitted {
 	in, ok := s.sequence("relative_bias")
 	heads, n := s.Int("heads"), s.Int("buckets")
 	if s.Int("max_distance") <= n/4 {
-		s.Fail("max_distance", "must be above %d, a quarter of the buckets", n/4)
+		s.Fail("max_distance", "max_distance (%d) is too small; it must be above %d, which is a quarter of the number of buckets", s.Int("max_distance"), n/4)
 		return Fitted{}
 	}
 	if !ok || !s.fits("relative_bias", []int{in[0], 2 * heads}, maxBroadcast) {

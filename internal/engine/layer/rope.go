@@ -24,12 +24,16 @@ func fitRope(s *Site, width int) rope {
 	theta, divisors, rotated := s.Float("rope_theta"), s.Floats("rope_divisors"), cmp.Or(s.Int("rope_width"), width)
 	switch {
 	case theta == 0:
-	case rotated > width || s.Int("rope_width")%2 != 0:
-		s.Fail("rope_width", "is %d; expected an even number up to the width of a head, %d", rotated, width)
-	case theta < 1 || rotated%2 != 0:
-		s.Fail("rope_theta", "rotary embeddings need a base of at least 1 and heads of even width, but the base is %v and the width is %d", theta, width)
+	case rotated > width:
+		s.Fail("rope_width", "rope_width (%d) is larger than an attention head, which has %d features; lower it", rotated, width)
+	case s.Int("rope_width")%2 != 0:
+		s.Fail("rope_width", "rope_width (%d) is odd, but rotary embeddings rotate pairs of features; use an even number up to %d", rotated, width)
+	case theta < 1:
+		s.Fail("rope_theta", "the base of the rotary embeddings is %v, but it must be at least 1; a common value is 10000", theta)
+	case rotated%2 != 0:
+		s.Fail("rope_theta", "each attention head has %d features, but rotary embeddings need an even number; change the number of heads or of features", width)
 	case divisors != nil && len(divisors) != rotated/2:
-		s.Fail("rope_divisors", "has %d numbers; expected %d, one for each frequency", len(divisors), rotated/2)
+		s.Fail("rope_divisors", "the list has %d numbers, but it needs %d, one for each pair of features that a head rotates", len(divisors), rotated/2)
 	default:
 		return rope{RoPEFrequencies(s.Args, width), width, cmp.Or(s.Float("rope_scale"), 1)}
 	}

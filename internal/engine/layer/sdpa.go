@@ -2,6 +2,7 @@ package layer
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 
@@ -72,7 +73,7 @@ func fitSDPA(s *Site) Fitted {
 	if s.Bool("mask") {
 		in = in[:len(in)-1]
 		if len(in) != 1 && len(in) != 3 {
-			s.Fail("from", "with mask, dot_product_attention needs from: [queries, keys, values, mask], "+
+			s.Fail("from", "the layer has the wrong number of inputs. With mask: true, dot_product_attention needs from: [queries, keys, values, mask], "+
 				"or one input that concatenates the first three, followed by the mask")
 			return Fitted{}
 		}
@@ -83,7 +84,8 @@ func fitSDPA(s *Site) Fitted {
 	}
 	l.rope, l.window, l.factor = fitRope(s, l.width), min(s.Int("window"), l.Steps), float32(s.Float("scale"))
 	if l.keys != l.Steps && (l.Causal || l.window > 0 || l.biased || s.Float("rope_theta") > 0 || s.variable()) {
-		s.Fail("from", "there are %d queries and %d keys; such cross-attention needs fixed lengths, and cannot have causal, window, rope_theta or a relative_bias", l.Steps, l.keys)
+		s.Fail("from", "there are %d queries and %d keys, but their numbers must be equal if the sequences have a variable length, "+
+			"or if the layer uses causal, window, rope_theta or a relative_bias", l.Steps, l.keys)
 		return Fitted{}
 	}
 	if s.Bool("mask") && !l.fitMask(s) {
@@ -96,8 +98,15 @@ func fitSDPA(s *Site) Fitted {
 // consistent. The attention mask must not be among them.
 func (l *SDPA) fitOperands(s *Site, in []record.Value) bool {
 	first := in[0]
-	if len(first.Shape) != 2 || !l.fused && !l.biased && len(in) != 3 || l.heads%l.kvHeads != 0 {
-		s.Fail("", "dot_product_attention needs one or three inputs of shape (positions, features), and heads must be a multiple of kv_heads")
+	switch {
+	case !l.fused && !l.biased && len(in) != 3:
+		s.Fail("", "dot_product_attention has %d inputs, but it needs one or three inputs, as in from: [queries, keys, values]", len(in))
+		return false
+	case len(first.Shape) != 2:
+		s.Fail("", "dot_product_attention needs inputs of shape (positions, features), but its first input has shape %s", shapes.String(first.Shape))
+		return false
+	case l.heads%l.kvHeads != 0:
+		s.Fail("", "heads (%d) is not a multiple of kv_heads (%d); change one of them", l.heads, l.kvHeads)
 		return false
 	}
 	heads := []int{l.heads, l.kvHeads, l.kvHeads}
@@ -108,7 +117,8 @@ func (l *SDPA) fitOperands(s *Site, in []record.Value) bool {
 	for i, v := range in {
 		if i == biasInput {
 			if want := []int{l.Steps, 2 * l.heads}; !slices.Equal(v.Shape, want) || v.Variable != first.Variable {
-				s.Fail("from", "the bias has shape %s; expected %s, from a relative_bias of the same sequence and heads", shapes.String(v.Shape), shapes.String(want))
+				s.Fail("from", "the fourth input, the attention bias, has shape %s, but this layer needs %s; "+
+					"compute it with a relative_bias layer that reads the same sequence and has the same number of heads", shapes.String(v.Shape), shapes.String(want))
 				return false
 			}
 			break
@@ -117,11 +127,32 @@ func (l *SDPA) fitOperands(s *Site, in []record.Value) bool {
 			l.keys = v.Shape[0]
 		}
 		if len(v.Shape) != 2 || v.Shape[0] != l.keys || v.Shape[1] != heads[i]*l.width || v.Variable != first.Variable {
-			s.Fail("heads", "input %d has shape %s, but it must have %d positions of %d heads of equal width", i, shapes.String(v.Shape), l.keys, heads[i])
+			s.Fail("heads", "%s", l.operandFault(i, v, heads[i]))
 			return false
 		}
 	}
 	return true
+}
+
+// operandFault explains why v, the input with index i, does not fit the layer, which splits it into the given number of
+// heads.
+func (l SDPA) operandFault(i int, v record.Value, heads int) string {
+	name := []string{"queries", "keys", "values"}[i]
+	if l.fused {
+		name = "concatenated queries, keys and values"
+	}
+
+	switch {
+	case len(v.Shape) != 2:
+		return fmt.Sprintf("the %s have shape %s, but they must have two axes, (positions, features)", name, shapes.String(v.Shape))
+	case v.Shape[0] != l.keys:
+		return fmt.Sprintf("the %s have %d positions, but the keys have %d; both must have the same length", name, v.Shape[0], l.keys)
+	case v.Shape[1]%heads != 0:
+		return fmt.Sprintf("the %s have %d features, which is not divisible by their %d heads; change the number of heads or of features", name, v.Shape[1], heads)
+	case v.Shape[1] != heads*l.width:
+		return fmt.Sprintf("the %s have %d features, but they need %d, because they have %d heads and a query head has %d features", name, v.Shape[1], heads*l.width, heads, l.width)
+	}
+	return fmt.Sprintf("the queries and the %s must both have a fixed length or both a variable length, but only one of them is variable", name)
 }
 
 func (l SDPA) dim() int   { return l.heads * l.width }

@@ -18,7 +18,7 @@ func (l *SDPA) fitMask(s *Site) bool {
 	case s.In[l.maskInput()].Variable:
 		s.Fail("mask", "the mask cannot have a variable length; compute it from inputs of fixed length, with a shape that covers the longest queries and keys")
 	case len(shape) != 3 || shape[0] != 1 && shape[0] != l.heads || shape[1] != 1 && shape[1] != l.Steps || shape[2] != l.keys:
-		s.Fail("from", "the mask has shape %s; expected (1 or %d heads, 1 or %d queries, %d keys)", shapes.String(shape), l.heads, l.Steps, l.keys)
+		s.Fail("from", "the mask has shape %s, but this layer needs (%d heads, %d queries, %d keys); the first two axes may also have length 1", shapes.String(shape), l.heads, l.Steps, l.keys)
 	default:
 		l.masks, l.maskRows = shape[0], shape[1]
 	}

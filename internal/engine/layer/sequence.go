@@ -70,7 +70,7 @@ func (s *Site) axis(kind string, axes int) int {
 	case s.positions == 0:
 		return axis
 	case axis == 0:
-		s.Fail("axis", "is 0, but %s cannot work along a variable length; use axis -1 for the features", kind)
+		s.Fail("axis", "%s cannot work along axis 0, because that axis has a variable length; use axis -1 for the features", kind)
 		return 0
 	}
 	return axis - 1

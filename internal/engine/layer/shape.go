@@ -43,7 +43,8 @@ func fitReshape(s *Site) Fitted {
 		case d == 0 && i < len(in):
 			out[i], product = in[i], product*float64(in[i])
 		case d < 1:
-			s.Fail("shape", "the axis length %d is not valid; each length must be at least 1, or 0 to keep that axis of the input %s, and only one may be -1", d, shapes.String(in))
+			s.Fail("shape", "the axis length %d is not valid at this place in the list. Use a positive length, 0 to keep the length of that axis of the input %s, "+
+				"or -1 (only once) to have the length inferred", d, shapes.String(in))
 			return Fitted{}
 		default:
 			product *= float64(d)
@@ -54,11 +55,11 @@ func fitReshape(s *Site) Fitted {
 		out[free] = shapes.Size(in) / int(product)
 	}
 	if !fits || shapes.Size(out) != shapes.Size(in) {
-		s.Fail("shape", "the shape %s does not hold the %d elements of the input, which has shape %s", shapes.String(s.Ints("shape")), shapes.Size(in), shapes.String(in))
+		s.Fail("shape", "cannot reshape to %s, because that shape does not have the same number of elements (%d) as the input of shape %s", shapes.String(s.Ints("shape")), shapes.Size(in), shapes.String(in))
 		return Fitted{}
 	}
 	if s.variable() && (len(out) < 2 || out[0] != in[0]) {
-		s.Fail("shape", "%s would mix the positions of a sequence of variable length; begin it with 0, followed by the shape of one position, or pool with sequence_pool first",
+		s.Fail("shape", "reshaping to %s would mix the positions of a sequence of variable length; begin the shape with 0, followed by the shape of one position, or pool with sequence_pool first",
 			shapes.String(s.Ints("shape")))
 	}
 	return Fitted{Alias: true, Out: out, Sequence: PerPosition}

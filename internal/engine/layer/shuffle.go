@@ -17,7 +17,7 @@ func shuffleKind() LayerKind {
 			}
 			groups := s.Int("groups")
 			if len(in) == 0 || in[0]%groups != 0 {
-				s.Fail("groups", "is %d; it must divide the number of channels of the input, which has shape %s", groups, shapes.String(in))
+				s.Fail("groups", "the number of channels (the first axis of the input shape %s) is not divisible by %d groups; change groups", shapes.String(in), groups)
 				return Fitted{}
 			}
 			return s.compose(s.operand().Reshape(groups, in[0]/groups, shapes.Size(in[1:])).Transpose(1, 0, 2).Reshape(in...))

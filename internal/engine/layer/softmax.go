@@ -29,7 +29,7 @@ func softmaxKind() LayerKind {
 func (s *Site) lastAxis(kind string) (in []int, cols, each int) {
 	in, ok := s.one(kind)
 	if ok && len(in) == 0 {
-		s.Fail("", "%s needs at least one axis", kind)
+		s.Fail("", "%s needs at least one axis, but its input is a single number", kind)
 	}
 	if len(in) == 0 {
 		return nil, 1, 1

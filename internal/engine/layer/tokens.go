@@ -50,7 +50,7 @@ type computedEmbedding struct {
 // float32 input.
 func (s *Site) readComputed(l Embedding, f Fitted) Fitted {
 	if n := s.Int("tokens"); n > maxIndices {
-		s.Fail("tokens", "is %d, but floating-point numbers can represent at most %d ids exactly", n, maxIndices)
+		s.Fail("tokens", "%d tokens are too many, because the ids arrive as floating-point numbers, which can represent at most %d ids exactly", n, maxIndices)
 	}
 	f.Layer, f.detached = computedEmbedding{l, s.at.Path}, true
 	return f

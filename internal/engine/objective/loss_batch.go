@@ -57,7 +57,11 @@ func batchSchema() schema.Field {
 
 func fitOfBatch(s *LossSite) Loss {
 	if s.Text(divisorField)+s.Text(reductionField) != "" || !s.at.Single {
-		s.Fail("a loss with the field batch must be the only loss of a supervised job, and does its own reduction; remove outputs, recipe, divisor and reduction")
+		if !s.at.Single {
+			s.Fail("the field batch works only if this is the only loss of a supervised job; use loss without outputs and recipe")
+		} else {
+			s.Fail("the field batch cannot be combined with divisor or reduction, because its layers already compute the loss of the batch; remove divisor and reduction")
+		}
 		return nil
 	}
 	l := OfBatch{whole: map[int]*autodiff.Program{}, laneRecords: s.at.LaneRecords}
@@ -71,7 +75,11 @@ func fitOfBatch(s *LossSite) Loss {
 	for _, entry := range s.Mappings(batchField) {
 		records, shape := entry.Int("records"), []int{l.features}
 		if l.whole[records] != nil || records > math.MaxInt32/l.features {
-			s.Fail("the field batch has two entries for %d records, or that batch size is too large; remove that entry", records)
+			if l.whole[records] != nil {
+				s.Fail("the field batch has two entries for %d records; remove one of them", records)
+			} else {
+				s.Fail("the field batch has an entry for %d records, which is too large a batch size; remove that entry", records)
+			}
 			return nil
 		}
 		if records != anySize {

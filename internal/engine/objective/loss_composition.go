@@ -43,7 +43,8 @@ func (s *LossSite) compose(x, y []int, f lossFunc) composedLoss {
 		known, zero := target.Equal(target), target.Const(0)
 		terms = f(output, known.Where(target, zero))
 		if shape, ok := autodiff.Broadcast(known, terms); !ok || shapes.Size(shape) != terms.Size() {
-			s.Fail("some numbers of the target are missing, so the loss must have one term per target number (shape %s), but its result has shape %s", shapes.String(y), shapes.String(terms.Shape))
+			s.Fail("some numbers of the target are missing, and the loss cannot skip them, because its result does not have one term per target number. "+
+				"The target has shape %s, but the result has shape %s", shapes.String(y), shapes.String(terms.Shape))
 			return l
 		}
 		terms = known.Where(terms, zero)

@@ -67,7 +67,7 @@ func retrievalKind() metricKind {
 			schema.Integer("k", 1, "the number of most similar candidates that count as a hit").AtLeast(1).Nameless()),
 		Fit: func(s *LossSite, loss Loss) metric.Metric {
 			if _, ok := loss.(Contrastive); !ok {
-				s.Fail("retrieval_accuracy needs the contrastive loss; use accuracy for classes")
+				s.Fail("retrieval_accuracy needs the contrastive loss, but the job has another loss; to measure a classifier, use accuracy")
 			}
 			return metric.Retrieval{K: s.Int("k")}
 		},

@@ -46,7 +46,7 @@ func fitCTC(s *LossSite) Loss {
 	}
 	l := CTC{classes: s.Target.Classes, length: s.Target.Shape[0], blank: int32(s.Int("blank"))}
 	if int(l.blank) >= l.classes {
-		s.Fail("blank is %d, but the classes are numbered 0 to %d", l.blank, l.classes-1)
+		s.Fail("the blank class is %d, but the classes are numbered 0 to %d", l.blank, l.classes-1)
 	}
 	if len(s.Out) != 2 || s.Out[1] != l.classes {
 		s.FailModel("the network's output has shape %s, but ctc with %d classes needs (positions, %d)", shapes.String(s.Out), l.classes, l.classes)

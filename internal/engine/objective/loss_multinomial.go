@@ -43,7 +43,7 @@ func multinomialKind() lossKind {
 
 func fitMultinomial(s *LossSite) Loss {
 	if s.Target.Kind != record.TargetClass || len(s.Target.Shape) != 1 {
-		s.Fail("multinomial needs a list of classes as target, as in data of format interactions; for a single class, use cross_entropy")
+		s.Fail("multinomial needs a list of classes as target, but this dataset has another kind of target; use data of format interactions. If each record has a single class, use cross_entropy")
 		return nil
 	}
 	name := s.Text(ExcludeField)

@@ -49,11 +49,11 @@ func fitPinball(s *LossSite) Loss {
 	}
 	switch {
 	case len(l.levels) == 0 || !slices.IsSorted(l.levels) || len(slices.Compact(slices.Clone(l.levels))) < len(l.levels):
-		s.Fail("quantiles are %v; expected different levels in ascending order, such as [0.1, 0.5, 0.9]", l.levels)
+		s.Fail("the quantiles %v are not in strictly ascending order; list each level once, from low to high, such as [0.1, 0.5, 0.9]", l.levels)
 	case s.Target.Kind != record.TargetValue:
 		s.Fail("quantile needs numbers as target, but the dataset has %s", targetName(s.Target))
 	case shapes.Size(s.Out) != l.size*l.width:
-		s.FailModel("the network's output has shape %s, but %d %s of the target need %d numbers", shapes.String(s.Out), len(l.levels), outputs, l.size*l.width)
+		s.FailModel("the network's output has shape %s, but predicting %d %s for each number of the target takes %d outputs", shapes.String(s.Out), len(l.levels), outputs, l.size*l.width)
 	default:
 		s.Target.Incomplete = true
 		l.composedLoss = s.compose([]int{l.size, l.width}, []int{l.size, 1}, l.terms)

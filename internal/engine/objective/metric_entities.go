@@ -21,9 +21,9 @@ func entityKind(name, summary string, of func(metric.Counts) float64) metricKind
 			tags := entity.Parse(s.Target.Names)
 			switch {
 			case s.Target.Along == "" || len(s.Target.Shape) > 0:
-				s.Fail("%s needs a tag for each word, as in data of format tagged; for classes use f1", name)
+				s.Fail("%s needs a tag for each word, but this dataset has another kind of target; use data of format tagged, or the metric f1 for plain classification", name)
 			case len(tags) != s.Target.Classes:
-				s.Fail("%s needs tags such as O, B-PER and I-PER; if the tags are stored as numbers, list their names in data.tags; otherwise use accuracy", name)
+				s.Fail("%s needs tags such as O, B-PER and I-PER, but the dataset's tags do not have such names. If the tags are stored as numbers, list their names in data.tags; otherwise use accuracy", name)
 			}
 			return metric.Entities{Tags: tags, Of: of}
 		},

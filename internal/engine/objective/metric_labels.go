@@ -12,7 +12,7 @@ func microF1Kind() metricKind {
 		Entry:  metricEntry("micro_f1", "micro-averaged F1 for a multi-label target. A label counts as predicted if its probability is above its threshold, which is 0.5 until `tune_thresholds` chooses it after the last epoch"),
 		Fit: func(s *LossSite, loss Loss) metric.Metric {
 			if l, ok := loss.(composedLoss); !ok || !l.labels {
-				s.Fail("micro_f1 needs a multi-label target and the loss binary_cross_entropy; for classes use f1")
+				s.Fail("micro_f1 needs a multi-label target and the loss binary_cross_entropy, which this job does not have; if each record has one class, use f1")
 			}
 			return microF1{}
 		},

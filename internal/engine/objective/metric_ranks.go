@@ -15,7 +15,7 @@ func averagePrecisionKind() metricKind {
 			s.needClasses("average_precision")
 			class := s.class()
 			if class < 0 && s.Target.Classes > 2 {
-				s.Fail("average_precision measures one class, but the dataset has %d; give the index of that class, as in {average_precision: 0}", s.Target.Classes)
+				s.Fail("average_precision measures one class, but the dataset has %d classes; give the index of the class to measure, as in {average_precision: 0}", s.Target.Classes)
 			}
 			return metric.Ranked{Ranker: metric.AveragePrecision{Class: class}}
 		},
@@ -29,7 +29,7 @@ func spearmanKind() metricKind {
 		Fit: func(s *LossSite, loss Loss) metric.Metric {
 			s.needEstimate("spearman", loss)
 			if s.Target.Kind == record.TargetValue && s.Target.Size() != loss.Rows() {
-				s.Fail("spearman needs one number as target, but the dataset has %d; give each target its own entry in outputs, or use r2", s.Target.Size())
+				s.Fail("spearman needs one number as target, but the target has %d numbers; give each target its own entry in outputs, or use r2", s.Target.Size())
 			}
 			return metric.Ranked{Ranker: metric.Spearman{}}
 		},

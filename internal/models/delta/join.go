@@ -130,7 +130,7 @@ func (d *Delta) openBase(find Finder, others func(Base) iter.Seq[*os.File]) (fil
 		}
 		if len(left) > 0 {
 			return files, fmt.Errorf("%w. Any other file with the same frozen weights would work, such as the published model, "+
-				"but none was found that has the tensor %s", d.listBase(err), left[0].Name)
+				"but lockstep found none that has the tensor %s", d.listBase(err), left[0].Name)
 		}
 	}
 	d.Base = base

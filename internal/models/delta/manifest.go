@@ -168,7 +168,7 @@ func (m *manifest) check() error {
 		return err != nil || len(sum) != 32 || f.Size <= 0 || f.Size > maxFileSize
 	}
 	if invalid(m.Model) || len(m.Base) == 0 || len(m.Base) > maxFiles {
-		return errors.New("it names no model or no base")
+		return errors.New("its metadata names no model or no base model")
 	}
 	for i, b := range m.Base {
 		if invalid(b.File) || slices.ContainsFunc(m.Base[:i], func(other Base) bool { return other.SHA256 == b.SHA256 }) {

@@ -121,7 +121,7 @@ func parseAdapter(c Config) (*adapter, error) {
 		a.alphas = append(a.alphas, alphaPattern{module, patterns.number(key, a.alpha)})
 	}
 	if a.alpha <= 0 || a.dropout < 0 || a.dropout >= 1 || slices.ContainsFunc(a.alphas, func(p alphaPattern) bool { return p.alpha <= 0 }) {
-		v.fail("expected a lora_alpha above 0, and a lora_dropout from 0 to below 1")
+		v.fail("lora_alpha or lora_dropout is out of range; lora_alpha must be above 0, and lora_dropout must be at least 0 and below 1")
 	}
 	for _, key := range v.unread() {
 		if list, isList := c[key].([]any); c[key] != false && !(isList && len(list) == 0) {

@@ -29,7 +29,7 @@ func convNeXtFamily(name string, depths []int, width int, convMLP bool) family {
 		args := b.timmArgs("depths", "dims")
 		depths, widths := args.sizes("depths", maxDepth, depths), args.sizes("dims", maxSize, []int{width, 2 * width, 4 * width, 8 * width})
 		if len(depths) != 4 || len(widths) != 4 {
-			b.fail("model_args: ConvNeXt has 4 stages, but depths has %d and dims has %d", len(depths), len(widths))
+			b.fail("model_args: ConvNeXt has 4 stages, but the list depths has %d entries and the list dims has %d", len(depths), len(widths))
 			return
 		}
 

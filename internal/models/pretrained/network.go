@@ -207,17 +207,17 @@ func (f family) build(config values, o Options) *Network {
 func (o Options) check(f family) error {
 	switch {
 	case o.Mode != Full && o.Mode != LoRA && o.Mode != Frozen:
-		return fmt.Errorf("mode is %q; expected full, lora or frozen", o.Mode)
+		return fmt.Errorf("the fine-tuning mode is %q; expected full, lora or frozen", o.Mode)
 	case o.Mode == LoRA && o.Rank < 1:
 		return fmt.Errorf("the rank of LoRA is %d; expected at least 1", o.Rank)
 	case o.Mode == LoRA && f.convolutional:
 		return fmt.Errorf("LoRA adapts dense layers, but %s consists of convolutions; choose mode full or frozen", f.name)
 	case f.convolutional && o.Pooling != "" && o.Pooling != "mean" && o.Pooling != "max":
-		return fmt.Errorf("pooling is %q, but %s computes a feature map; choose mean or max", o.Pooling, f.name)
+		return fmt.Errorf("pooling is %q, but %s is a convolutional network, which does not support that pooling; choose mean or max", o.Pooling, f.name)
 	case o.PerToken && f.kind != TextEncoder:
 		return fmt.Errorf("token classification needs a text encoder such as BERT, but %s is not one; choose another model", f.name)
 	case o.PerToken && (o.Pooling != "" || o.Output == Embedding):
-		return errors.New("token classification needs a vector for each token; remove pooling, and choose the output head, labels or hidden")
+		return errors.New("token classification needs a vector for each token; remove pooling, and set output to head, labels or hidden")
 	case o.Output == Tokens && f.kind != LanguageModel:
 		return fmt.Errorf("%s is not a language model, so it does not predict tokens; choose another output or model", f.name)
 	}

@@ -171,6 +171,6 @@ func (f *Folder) readPooling(v values) {
 	slices.Sort(modes)
 	f.Pooling = map[string]string{"mean": "mean", "max": "max", "cls": "first", "lasttoken": "last"}[strings.Join(modes, " ")]
 	if f.Pooling == "" {
-		v.fail("the pooling %v is not implemented; lockstep supports one of mean, max, cls and lasttoken", modes)
+		v.fail("the pooling %v is not implemented; lockstep supports exactly one of mean, max, cls and lasttoken", modes)
 	}
 }

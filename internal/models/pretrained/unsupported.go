@@ -25,7 +25,7 @@ func unsupported(name string, c Config) error {
 		// num_queries identifies object detectors, which are also encoder-decoder models.
 		c["is_encoder_decoder"] == true && !has("num_queries"):
 		return refuse("a sequence-to-sequence model",
-			fmt.Sprintf("to generate text, fine-tune a language model (%s) on prompts and answers; to classify text, an encoder (%s)", language, encoders))
+			fmt.Sprintf("to generate text, fine-tune a language model (%s) on prompts and answers; to classify text, use an encoder (%s)", language, encoders))
 	case strings.Contains(name, "moe") || named("mixtral gpt_oss dbrx deepseek_v2 deepseek_v3") || has("num_experts num_local_experts n_routed_experts"):
 		return refuse("a mixture of experts", "choose a dense language model: "+language)
 	case has("vision_config"):

@@ -183,11 +183,11 @@ func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, sto
 // the needed tensor. convert checks the stored type and shape, and transposes the values if necessary.
 func convert(t safetensors.Tensor, s Source, want nn.Tensor) (nn.Tensor, error) {
 	if t.DType() != safetensors.F32 && t.DType() != safetensors.BF16 {
-		return want, fmt.Errorf("the tensor %s is of type %s; quantized weights are not supported", t.Name, t.DType())
+		return want, fmt.Errorf("the tensor %s is of type %s; quantized weights are not supported, so choose the unquantized version of the model", t.Name, t.DType())
 	}
 	shape := s.Shape(want.Shape)
 	if !slices.Equal(t.Shape, shape) {
-		return want, fmt.Errorf("the tensor %s has shape %v, but config.json implies %v", t.Name, t.Shape, shape)
+		return want, fmt.Errorf("the tensor %s has shape %v, but config.json implies %v; check that the weights and config.json belong to the same model", t.Name, t.Shape, shape)
 	}
 	if s.Transposed {
 		t = t.Map(func(t safetensors.Tensor) []float32 {

@@ -14,7 +14,7 @@ const (
 func (b *builder) perLayer(key string, yes, no any, def func(layer int) bool) []bool {
 	list, is := valueOf(b.values, key, []any(nil), "a list"), make([]bool, b.depth("num_hidden_layers"))
 	if list != nil && (len(list) < len(is) || slices.ContainsFunc(list, func(x any) bool { return x != yes && x != no })) {
-		b.fail("%s is %v; expected %v or %v for each of the %d layers", key, list, yes, no, len(is))
+		b.fail("%s is %v, but it must be a list that has either %v or %v for each of the %d layers", key, list, yes, no, len(is))
 		return is
 	}
 	for i := range is {
@@ -45,7 +45,7 @@ func (b *builder) slidingWindow(def int) int {
 func (b *builder) windows(size int, sliding func(layer int) bool) []int {
 	layers := b.slidingLayers(func(i int) bool { return size > 0 && sliding(i) })
 	if size == 0 && slices.Contains(layers, true) {
-		b.fail("layer_types has %s, but sliding_window or use_sliding_window turns the window off", slidingAttention)
+		b.fail("the file contradicts itself: layer_types has %s, but sliding_window or use_sliding_window turns the window off", slidingAttention)
 	}
 	sizes := make([]int, len(layers))
 	for i, slides := range layers {

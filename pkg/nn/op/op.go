@@ -108,7 +108,7 @@ func Model(outputs ...Value) ([]nn.Node, error) {
 	var visit func(v Value, reader string) error
 	visit = func(v Value, reader string) (err error) {
 		if v.node == nil {
-			return fmt.Errorf("op: %s got the zero Value; values come from Input and from operations", reader)
+			return fmt.Errorf("op: %s got the zero Value, which is uninitialized; pass a Value that Input or another operation returned", reader)
 		}
 		if seen[v.node] || v.err != nil {
 			return v.err

@@ -179,7 +179,7 @@ func TestMistakes(t *testing.T) {
 		"at least one input":              op.Concat(0),
 		"pass the inputs as values":       op.Dense(x, 3, op.Set("from", "a")),
 		`unknown field "bais"`:            op.Dense(x, 3, op.Set("bais", false)),
-		"they are (3) and (2)":            op.Mul(op.Dense(x, 3), x),
+		"the shapes (3) and (2)":          op.Mul(op.Dense(x, 3), x),
 		`no input or earlier layer named`: op.Dense(op.Input("inptu"), 3),
 		`"a" is taken`:                    op.Dense(op.Dense(x, 2, op.Name("a")), 3, op.Name("a")),
 		"expected a number":               op.Mul(x, math.NaN()),
@@ -208,7 +208,7 @@ func TestHugeShapesAreRefused(t *testing.T) {
 	for want, f := range map[string]func(x op.Value) op.Value{
 		"concat would output the shape": func(x op.Value) op.Value { return doubled(x, 70) },
 		"gather can pick from at most":  func(x op.Value) op.Value { return op.Gather(doubled(x, 28), op.Sum(x, 0)) },
-		"does not hold the 2 elements":  func(x op.Value) op.Value { return op.Reshape(x, 1<<16, 1<<16, 1<<16, 1<<16, -1) },
+		"same number of elements (2)":   func(x op.Value) op.Value { return op.Reshape(x, 1<<16, 1<<16, 1<<16, 1<<16, -1) },
 	} {
 		plain, _ := op.Model(op.Dense(op.Input("input"), 2))
 		huge, _ := op.Model(op.Dense(f(op.Input("input")), 2))

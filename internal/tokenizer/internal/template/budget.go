@@ -149,7 +149,7 @@ func (b *budget) numbers(args []jinja.Value, _ keywords) (jinja.Value, error) {
 		}
 	}
 	if !valid || bounds[2] == 0 {
-		return jinja.None(), errors.New("range takes one to three integers, and a step other than 0")
+		return jinja.None(), errors.New("the template calls range with invalid arguments; it takes one to three integers, and the step must not be 0")
 	}
 	n := max(math.Ceil((float64(bounds[1])-float64(bounds[0]))/float64(bounds[2])), 0)
 	if n > maxRange {

@@ -16,7 +16,8 @@ func (b *budget) dictSort(args []jinja.Value, named keywords) (jinja.Value, erro
 		args, named = args[:1], keywords{"case_sensitive": jinja.NewBool(true), "reverse": named["reverse"]}
 	}
 	if by, ok := named["by"]; len(args) > 2 || ok && (!by.IsString() || by.AsString() != "key") {
-		return jinja.None(), errors.New("dictsort supports only sorting by key, and reverse only by name")
+		return jinja.None(), errors.New("the template calls the dictsort filter with arguments that lockstep does not support. " +
+			"It can sort only by key, and by and reverse must be keyword arguments, as in dictsort(reverse=true)")
 	}
 	if !args[0].IsDict() {
 		return jinja.NewList(nil), nil

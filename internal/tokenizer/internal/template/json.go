@@ -86,7 +86,7 @@ func parseNumber(n json.Number) (jinja.Value, error) {
 		return jinja.None(), fmt.Errorf("an integer has %d digits, which is too many", len(n))
 	}
 	return jinja.NewCallable(bigInteger+string(n), func([]jinja.Value, keywords) (jinja.Value, error) {
-		return jinja.None(), errors.New("an integer is not callable")
+		return jinja.None(), errors.New("the template calls an integer like a function, but an integer is not callable")
 	}), nil
 }
 
@@ -131,7 +131,7 @@ func toJSON(args []jinja.Value, named keywords) (jinja.Value, error) {
 	}
 	if s := option(3, "separators"); !s.IsNone() {
 		if !s.IsList() || s.AsList().Len() != 2 || !s.AsList().Get(0).IsString() || !s.AsList().Get(1).IsString() {
-			return jinja.None(), errors.New("tojson: separators must contain two strings")
+			return jinja.None(), errors.New("the template passes invalid separators to the tojson filter; separators must contain two strings")
 		}
 		n.comma, n.colon = s.AsList().Get(0).AsString(), s.AsList().Get(1).AsString()
 	}

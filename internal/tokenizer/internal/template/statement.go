@@ -43,7 +43,7 @@ type rewriter struct {
 // expensive macro.
 func rewrite(source string) (guarded string, callCost int, err error) {
 	if strings.Contains(source, prefix) {
-		return "", 0, fmt.Errorf("names that begin with %s are reserved", prefix)
+		return "", 0, fmt.Errorf("the template uses a name that begins with %s, but such names are reserved by lockstep; rename it", prefix)
 	}
 	r := &rewriter{blocks: []block{{cost: new(int)}}, filters: map[string]bool{}}
 	done := 0
@@ -144,11 +144,11 @@ func (r *rewriter) nest(keyword, rest string) error {
 	case "filter": // Filter blocks are restricted, because the text that they filter is not charged to the budget.
 		for _, b := range r.blocks {
 			if b.keyword == keyword {
-				return errors.New("a filter block within another is not supported")
+				return errors.New("a {% filter %} block inside another filter block is not supported")
 			}
 		}
 		if strings.Contains(rest, "list") {
-			return errors.New("list is not supported in a filter block")
+			return errors.New("the filter \"list\" is not supported in a filter block")
 		}
 		fallthrough
 	case "if", "raw", "generation":
@@ -176,7 +176,7 @@ func (r *rewriter) nest(keyword, rest string) error {
 func (r *rewriter) loop(text string) error {
 	m := loopPattern.FindStringSubmatch(text)
 	if m == nil {
-		return errors.New("for loop missing 'in'")
+		return errors.New("a for loop lacks the keyword 'in'")
 	}
 	body, outer := r.top().cost, r.blocks[len(r.blocks)-2].cost
 	var items string
@@ -201,13 +201,13 @@ func (r *rewriter) loop(text string) error {
 func (r *rewriter) macro(text string) error {
 	name, parameters, ok := strings.Cut(text, "(")
 	if !ok || strings.ContainsAny(name, `'"`) {
-		return errors.New("macro missing parameter list")
+		return errors.New("a macro definition lacks its parameter list in parentheses")
 	}
 	r.write(name + "(")
 	for i, parameter := range strings.Split(strings.TrimSuffix(parameters, ")"), ",") {
 		name, value, has := strings.Cut(parameter, "=")
 		if strings.ContainsAny(name, `'"`) {
-			return fmt.Errorf("%s is not the name of a parameter", name)
+			return fmt.Errorf("the parameter list contains %s, which is not a valid parameter name", name)
 		}
 		*r.top().cost += itemCost
 		r.write(strings.Repeat(",", min(i, 1)) + name)
@@ -227,7 +227,7 @@ func (r *rewriter) macro(text string) error {
 func (r *rewriter) call(text string) error {
 	if parameters, rest, ok := strings.Cut(text, ")"); ok && text[0] == '(' {
 		if strings.ContainsAny(parameters, `'"`) {
-			return errors.New("the parameters of a call block must be names")
+			return errors.New("a {% call %} block has a parameter that is not a plain name")
 		}
 		r.text(parameters + ") ")
 		text = rest
@@ -237,7 +237,7 @@ func (r *rewriter) call(text string) error {
 	}
 	out, err := (&parser{filters: r.filters, cost: r.blocks[len(r.blocks)-2].cost}).run(text, (*parser).postfix)
 	if err == nil && (!strings.HasPrefix(out, prefix+"call(") || !strings.HasSuffix(out, ")")) {
-		return errors.New("a call block must call a macro")
+		return errors.New("a {% call %} block does not call a macro; write it as in {% call name(arguments) %}")
 	}
 	r.write(out)
 	return err

@@ -143,7 +143,7 @@ func TestWaysAroundTheBudgetAreRefused(t *testing.T) {
 		"{% set __guard_before = 1 %}":                                "reserved",
 		"{% macro f(x) %}{{ x|f }}{% endmacro %}{{ 1|f }}":            `unknown filter "f"`,
 		"{% set f = 'a'.replace %}{{ f('a', 'b') }}":                  "must be called directly, and cannot be used as a value",
-		"{% filter e %}{% filter e %}&{% endfilter %}{% endfilter %}": "within another",
+		"{% filter e %}{% filter e %}&{% endfilter %}{% endfilter %}": "inside another",
 		"\n{{ a b }}": "line 2: unexpected token",
 	} {
 		if _, err := guarded(source, 1, "a"); err == nil || !strings.Contains(err.Error(), want) {
