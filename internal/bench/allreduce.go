@@ -134,7 +134,7 @@ func AllReduce(ctx context.Context, o AllReduceOptions, emit func(any)) (err err
 	var peer ranks
 	if o.Peer != nil {
 		if peer, err = startRanks(ctx, o.World, o.Peer, o.hello); err != nil {
-			return fmt.Errorf("bench allreduce: peer: %w", err)
+			return fmt.Errorf("bench allreduce: cannot measure the library to compare with: %w", err)
 		}
 		defer func() { err = errors.Join(err, peer.stop()) }()
 	}

@@ -77,7 +77,7 @@ func (c *crew) train() (scaleSample, error) {
 	for i, a := range answers {
 		var s scaleSample
 		if _, parse := fmt.Sscan(a, &s.seconds, &s.cpu, &s.ring, &s.waiting, &s.sent); parse != nil {
-			return mean, fmt.Errorf("rank %d answered %q: %w", i, a, parse)
+			return mean, fmt.Errorf("the benchmark process of rank %d printed %q instead of a measurement: %w", i, a, parse)
 		}
 		share := 1 / float64(len(answers))
 		mean.seconds += float64(s.seconds * share)

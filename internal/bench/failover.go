@@ -74,7 +74,7 @@ func (t *clusterBench) kill(ctx context.Context) (d death, err error) {
 func (t *clusterBench) recover(ctx context.Context, leader, job string, d *death) error {
 	killed := time.Now()
 	if err := t.cluster.Process(leader).Kill(); err != nil {
-		return fmt.Errorf("kill %s: %w", leader, err)
+		return fmt.Errorf("the benchmark could not kill the leader %s: %w", leader, err)
 	}
 	answer := func(ctx context.Context) error {
 		_, err := t.client.Job(ctx, job)

@@ -78,14 +78,14 @@ func (o PredictOptions) Validate() error {
 			errs = append(errs, fmt.Errorf("the number of workers must be 1 to 4096, but it is %d", n))
 		}
 		if o.Lanes > 0 && n > o.Lanes {
-			errs = append(errs, fmt.Errorf("%d workers are too many: each worker needs a lane, and there are only %d lanes", n, o.Lanes))
+			errs = append(errs, fmt.Errorf("%d workers are too many: each worker needs its own lane (slice of the batch), and there are only %d lanes", n, o.Lanes))
 		}
 		if o.GlobalBatch > 0 && max(n, o.Lanes) > o.GlobalBatch {
-			errs = append(errs, fmt.Errorf("a global batch of %d is too small: it needs at least one record for each of the %d lanes", o.GlobalBatch, max(n, o.Lanes)))
+			errs = append(errs, fmt.Errorf("a global batch of %d is too small: it needs at least one record for each of the %d lanes (slices of the batch)", o.GlobalBatch, max(n, o.Lanes)))
 		}
 	}
 	if o.Computing < 0 || o.Threads < 0 || o.GlobalBatch < 0 || o.Lanes < 0 {
-		errs = append(errs, errors.New("computing, threads, global batch and lanes must not be negative"))
+		errs = append(errs, errors.New("the compute time, the number of threads, the global batch and the number of lanes must not be negative"))
 	}
 	return errors.Join(errs...)
 }
@@ -116,11 +116,11 @@ func Predict(ctx context.Context, o PredictOptions, emit func(any)) error {
 	o = o.defaults()
 	net, err := o.measureRing(ctx)
 	if err != nil {
-		return fmt.Errorf("bench predict: ring: %w", err)
+		return fmt.Errorf("bench predict: cannot measure the all-reduce: %w", err)
 	}
 	if bits := gradientBits[o.Gradients]; bits > 0 {
 		if net.PackedHandling, err = ringSecondsPerByte(ctx, bits); err != nil {
-			return fmt.Errorf("bench predict: ring: %w", err)
+			return fmt.Errorf("bench predict: cannot measure the all-reduce: %w", err)
 		}
 	}
 	eng, err := tensor.New(tensor.Config{Threads: o.Threads})

@@ -107,8 +107,14 @@ type simulatedRank struct {
 }
 
 func (r *simulatedRank) prepare(ctx context.Context, eng *tensor.Engine) error {
-	if r.Job.Plan.LocalSteps() > 0 || r.Job.FeatureCache() > 0 || r.Workers > r.Job.Spec.Lanes {
-		return errors.New("this job cannot be simulated: it must have at least as many lanes as workers, and must not use local steps or cached features")
+	if r.Job.Plan.LocalSteps() > 0 {
+		return errors.New("this job cannot be simulated, because it uses local steps")
+	}
+	if r.Job.FeatureCache() > 0 {
+		return errors.New("this job cannot be simulated, because it uses cached features")
+	}
+	if r.Workers > r.Job.Spec.Lanes {
+		return errors.New("this job cannot be simulated, because it has fewer lanes (slices of the batch) than workers")
 	}
 	j, err := r.Job.WithWeights()
 	if err != nil {

@@ -17,11 +17,11 @@ func AllReduceRank(ctx context.Context, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<16)
 	if !lines.Scan() {
-		return fmt.Errorf("bench rank: no arguments: %w", errors.Join(lines.Err(), io.ErrUnexpectedEOF))
+		return fmt.Errorf("bench rank is started by other benchmarks, and it received no arguments on standard input: %w", errors.Join(lines.Err(), io.ErrUnexpectedEOF))
 	}
 	r := &benchRank{out: out}
 	if _, err := fmt.Sscan(lines.Text(), &r.rank, &r.world, &r.kind, &r.segment, &r.link.Rate, &r.link.Latency, &r.link.tcp, &r.link.host); err != nil {
-		return fmt.Errorf("bench rank: arguments %q: %w", lines.Text(), err)
+		return fmt.Errorf("bench rank: cannot parse the arguments %q on standard input: %w", lines.Text(), err)
 	}
 	if err := (AllReduceOptions{World: r.world}).Validate(); err != nil {
 		return fmt.Errorf("bench rank: %w", err)
@@ -71,7 +71,7 @@ func (r *benchRank) runCommands(ctx context.Context, conn *allreduce.Conn, lines
 		var order string
 		var n int64
 		if _, err := fmt.Sscan(lines.Text(), &order, &n); err != nil {
-			return fmt.Errorf("order %q: %w", lines.Text(), err)
+			return fmt.Errorf("cannot parse the command %q from the benchmark's main process: %w", lines.Text(), err)
 		}
 		r.prepare(order, int(n/4))
 		// This small all-reduce is a barrier, so that all ranks start together.

@@ -48,7 +48,7 @@ func startRanks(ctx context.Context, world int, command func(ctx context.Context
 		}
 		r.out = bufio.NewScanner(out)
 		if err := r.cmd.Start(); err != nil {
-			return nil, fmt.Errorf("start rank %d: %w", rank, err)
+			return nil, fmt.Errorf("cannot start the benchmark process of rank %d: %w", rank, err)
 		}
 		rs = append(rs, r)
 	}
@@ -64,13 +64,13 @@ func startRanks(ctx context.Context, world int, command func(ctx context.Context
 func (rs ranks) ask(line func(rank int) string) ([]string, error) {
 	for i, r := range rs {
 		if _, err := io.WriteString(r.in, line(i)); err != nil {
-			return nil, fmt.Errorf("rank %d: %w", i, err)
+			return nil, fmt.Errorf("the benchmark process of rank %d failed: %w", i, err)
 		}
 	}
 	answers := make([]string, len(rs))
 	for i, r := range rs {
 		if !r.out.Scan() {
-			return nil, fmt.Errorf("rank %d ended: %w", i, errors.Join(r.out.Err(), io.ErrUnexpectedEOF))
+			return nil, fmt.Errorf("the benchmark process of rank %d exited before it reported a result: %w", i, errors.Join(r.out.Err(), io.ErrUnexpectedEOF))
 		}
 		answers[i] = r.out.Text()
 	}
@@ -87,7 +87,7 @@ func (rs ranks) do(order string, n int64) (sample, error) {
 	for i, a := range answers {
 		var one sample
 		if _, parse := fmt.Sscan(a, &one.seconds, &one.cpu); parse != nil {
-			return sample{}, fmt.Errorf("rank %d answered %q: %w", i, a, parse)
+			return sample{}, fmt.Errorf("the benchmark process of rank %d printed %q instead of a measurement: %w", i, a, parse)
 		}
 		all.seconds, all.cpu = max(all.seconds, one.seconds), all.cpu+one.cpu
 	}
@@ -105,7 +105,7 @@ func (rs ranks) stop() error {
 			continue
 		}
 		if err := r.cmd.Wait(); err != nil {
-			errs = append(errs, fmt.Errorf("rank %d: %w", i, err))
+			errs = append(errs, fmt.Errorf("the benchmark process of rank %d failed: %w", i, err))
 		}
 	}
 	return errors.Join(errs...)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -176,7 +177,7 @@ func (p *recoveryBench) measure(ctx context.Context, kind string) (RecoveryResul
 		}
 		killed := time.Now()
 		if err := p.cluster.Process(victim).Kill(); err != nil {
-			return r, fmt.Errorf("kill %s: %w", victim, err)
+			return r, fmt.Errorf("the benchmark could not kill %s: %w", victim, err)
 		}
 		if kind == "leader" {
 			if _, err := p.steps.generation(); err != nil { // Skip the steps that were completed before the kill.
@@ -184,7 +185,7 @@ func (p *recoveryBench) measure(ctx context.Context, kind string) (RecoveryResul
 			}
 		}
 		if err := p.steps.await(ctx, after); err != nil {
-			return r, fmt.Errorf("after the death of %s: %w", victim, err)
+			return r, fmt.Errorf("after the benchmark killed %s: %w", victim, err)
 		}
 		toStep = append(toStep, time.Since(killed).Seconds())
 		if kind == "leader" {
@@ -254,7 +255,7 @@ func (p *recoveryBench) healthy(ctx context.Context) (leader string, err error) 
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			return "", fmt.Errorf("the cluster has not recovered: the job is %s (%s): %w", job.GetState(), job.GetReason(), ctx.Err())
+			return "", fmt.Errorf("the benchmark stopped waiting for its job to train on all workers with all coordinators alive; the job is %s (%s): %w", jobjson.State(job.GetState()), job.GetReason(), ctx.Err())
 		}
 	}
 }

@@ -39,11 +39,11 @@ func ScaleRank(ctx context.Context, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<16)
 	if !lines.Scan() {
-		return fmt.Errorf("bench worker: no arguments: %w", errors.Join(lines.Err(), io.ErrUnexpectedEOF))
+		return fmt.Errorf("bench worker is started by other benchmarks, and it received no arguments on standard input: %w", errors.Join(lines.Err(), io.ErrUnexpectedEOF))
 	}
 	r := &scaleRank{out: out}
 	if _, err := fmt.Sscan(lines.Text(), &r.rank, &r.workers, &r.model, &r.arithmetic, &r.threads, &r.link.Rate, &r.link.Latency, &r.gradients, &r.localSteps); err != nil {
-		return fmt.Errorf("bench worker: arguments %q: %w", lines.Text(), err)
+		return fmt.Errorf("bench worker: cannot parse the arguments %q on standard input: %w", lines.Text(), err)
 	}
 	err := inRing(ctx, r.rank, transport{Link: r.link}, out, lines, "", func(conn *allreduce.Conn, _ []string) error {
 		return r.runCommands(ctx, conn, lines)
@@ -102,7 +102,7 @@ func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bu
 	for lines.Scan() {
 		var steps int
 		if _, err := fmt.Sscanf(lines.Text(), "steps %d", &steps); err != nil {
-			return fmt.Errorf("order %q: %w", lines.Text(), err)
+			return fmt.Errorf("cannot parse the command %q from the benchmark's main process: %w", lines.Text(), err)
 		}
 		// This small all-reduce is a barrier, so that all ranks start together.
 		if err := ring.SumInt32(ctx, together); err != nil {
@@ -130,7 +130,7 @@ func (r *scaleRank) prepare(eng *tensor.Engine) error {
 	all := networks()
 	i := slices.IndexFunc(all, func(n network) bool { return n.name == r.model })
 	if i < 0 {
-		return fmt.Errorf("model %q: must be one of %v", r.model, TrainModels())
+		return fmt.Errorf("unknown model %q; expected one of %v", r.model, TrainModels())
 	}
 	n := all[i].exchanging(r.gradients, r.localSteps)
 	workers, rank := r.workers, r.rank

@@ -60,7 +60,7 @@ func (r *tcpRing) pass(n int64) error {
 			}
 		}
 		if _, err := r.right.Write(part(r.out, t, segments, chunk)); err != nil {
-			return fmt.Errorf("bare TCP: %w", err)
+			return fmt.Errorf("cannot measure plain TCP as the baseline: %w", err)
 		}
 	}
 	for range segments {

@@ -98,7 +98,7 @@ func (t *clusterBench) sample(ctx context.Context, dead string) (map[string]coor
 		if err := t.scrape(ctx, p.Address, map[string]*float64{
 			"process_cpu_seconds_total": &u.Processor, "process_resident_memory_bytes": &u.Memory, "lockstep_raft_applied_index": &u.Entries, "lockstep_raft_term": &u.term,
 		}); err != nil {
-			return nil, fmt.Errorf("metrics of %s: %w", p.Name, err)
+			return nil, fmt.Errorf("cannot read the metrics of %s: %w", p.Name, err)
 		}
 		err := filepath.WalkDir(filepath.Join(t.cluster.Dir(), p.Name), func(_ string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {

@@ -164,7 +164,7 @@ func (*RestoreLease) logVersion() uint32 { return callsVersion }
 func (o *RestoreLease) apply(s *State, _ Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if o.Lease >= 1<<63 { // Reject huge values, so that the higher leases of later clients cannot overflow.
-			return fmt.Errorf("%w: the lease %d was never given to a client", ErrInvalid, o.Lease)
+			return fmt.Errorf("%w: the client claims to control the job with the lease number %d, which the cluster never issued", ErrInvalid, o.Lease)
 		}
 		if o.Lease > j.Call.Lease {
 			j.Call.Lease, j.RequestID = o.Lease, ""

@@ -93,21 +93,21 @@ func Decode(data []byte) (Command, error) {
 	head, rest, found := bytes.Cut(data, []byte(opKey))
 	body, closed := bytes.CutSuffix(rest, []byte("}"))
 	if !found || !closed {
-		return Command{}, errors.New("cannot decode a log entry: it does not end with an operation")
+		return Command{}, errors.New("cannot decode an entry of the Raft log: it is damaged, because it does not end with an operation")
 	}
 	var e header
 	if err := strict(append(bytes.Clone(head), '}'), &e); err != nil {
-		return Command{}, fmt.Errorf("cannot decode a log entry: %w", err)
+		return Command{}, fmt.Errorf("cannot decode an entry of the Raft log: %w", err)
 	}
 	if e.Version < 1 || e.Version > buildinfo.LogVersion {
-		return Command{}, fmt.Errorf("cannot decode a log entry: it has version %d, but this release reads only versions 1 to %d", e.Version, buildinfo.LogVersion)
+		return Command{}, fmt.Errorf("cannot decode an entry of the Raft log: it has version %d, but this release reads only versions 1 to %d", e.Version, buildinfo.LogVersion)
 	}
 	op := newOp(e.Kind)
 	if op == nil {
-		return Command{}, fmt.Errorf("cannot decode a log entry: it has the unknown kind %q", e.Kind)
+		return Command{}, fmt.Errorf("cannot decode an entry of the Raft log: it has the unknown kind %q, so it is damaged or from a newer release", e.Kind)
 	}
 	if err := strict(body, op); err != nil {
-		return Command{}, fmt.Errorf("cannot decode a log entry of the kind %s: %w", e.Kind, err)
+		return Command{}, fmt.Errorf("cannot decode an entry of the Raft log, of the kind %s: %w", e.Kind, err)
 	}
 	return Command{At: e.At, Node: e.Node, Op: op, version1: e.Version == 1}, nil
 }

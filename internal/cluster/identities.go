@@ -83,7 +83,7 @@ func (*PutIdentity) kind() string { return "put_identity" }
 func (o *PutIdentity) apply(s *State, c Command) (string, error) {
 	id := Identity{Name: o.Identity.Name, Role: o.Identity.Role}
 	if id.Name == "" || id.Role == "" {
-		return "", fmt.Errorf("%w: an identity needs a name and a role", ErrInvalid)
+		return "", fmt.Errorf("%w: the request to record a certificate's holder lacks the name or the role", ErrInvalid)
 	}
 	all, expired := make([]Identity, 0, len(s.identities)+1), map[string]bool{}
 	for _, known := range s.identities {

@@ -44,7 +44,7 @@ func (*Restrict) kind() string { return "restrict" }
 func (o *Restrict) apply(s *State, _ Command) (string, error) {
 	for _, n := range []*int{o.Limit.Workers, o.Limit.Jobs, o.Limit.Priority} {
 		if n != nil && (*n < Lifted || *n > math.MaxInt32) {
-			return "", fmt.Errorf("%w: the limit %d is out of range", ErrInvalid, *n)
+			return "", fmt.Errorf("%w: %d is not a valid limit, because it is negative or larger than 2147483647", ErrInvalid, *n)
 		}
 	}
 	limits := maps.Clone(s.limits) // Change a copy, because clones of s share the map.

@@ -46,7 +46,7 @@ func (o *Upgrade) apply(s *State, _ Command) (string, error) {
 }
 
 func newerLog(version uint32) error {
-	return fmt.Errorf("the cluster's data has log version %d, which is newer than version %d that lockstep %s can read: install the release that wrote it", version, buildinfo.LogVersion, buildinfo.Number)
+	return fmt.Errorf("the cluster's data is in a newer format (log version %d) than the version %d that lockstep %s can read: install the release that wrote it", version, buildinfo.LogVersion, buildinfo.Number)
 }
 
 // LogVersion returns the newest version of log entries that the cluster may write. It never decreases.

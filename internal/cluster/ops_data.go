@@ -139,8 +139,11 @@ type AddData struct {
 func (*AddData) kind() string { return "add_data" }
 
 func (o *AddData) apply(s *State, c Command) (string, error) {
-	if o.Name == "" || strings.Contains(o.Name, "@") || o.Root == "" {
-		return "", fmt.Errorf("%w: a dataset needs a name without @ and a list of files, but it has the name %q and the list %q", ErrInvalid, o.Name, o.Root)
+	if o.Name == "" || strings.Contains(o.Name, "@") {
+		return "", fmt.Errorf("%w: %q is not a valid dataset name: it must not be empty or contain @", ErrInvalid, o.Name)
+	}
+	if o.Root == "" {
+		return "", fmt.Errorf("%w: the dataset %s has no list of files", ErrInvalid, o.Name)
 	}
 	if v, err := s.DataVersion(o.Name, 0); err == nil && v.Root == o.Root {
 		if err := o.owns(s); o.Labels != nil && err != nil {

@@ -58,7 +58,7 @@ func (o *Start) apply(s *State, c Command) (string, error) {
 			return fmt.Errorf("%w: the job has already ended (%s)", ErrPhase, j.Phase)
 		}
 		if o.Generation <= j.Generation {
-			return fmt.Errorf("%w: generation %d cannot start, because the job is already at generation %d", ErrStale, o.Generation, j.Generation)
+			return fmt.Errorf("%w: the leader tried to assign workers to the job (generation %d), but the job's workers have changed in the meantime (generation %d)", ErrStale, o.Generation, j.Generation)
 		}
 		if err := o.check(s, j); err != nil {
 			return err
@@ -80,12 +80,12 @@ func (o *Start) check(s *State, j *Job) error {
 	lanes := 0
 	for _, m := range o.Members {
 		if seen[m.Worker] || len(m.Lanes) == 0 {
-			return fmt.Errorf("%w: member %s is listed twice or has no lanes", ErrInvalid, m.Worker)
+			return fmt.Errorf("%w: the leader's assignment lists worker %s twice, or gives it no lanes; this is a bug in lockstep", ErrInvalid, m.Worker)
 		}
 		seen[m.Worker] = true
 		for _, l := range m.Lanes {
 			if l < 0 || l >= j.Lanes || owned[l] {
-				return fmt.Errorf("%w: lane %d of member %s is outside 0 to %d or has two owners", ErrInvalid, l, m.Worker, j.Lanes-1)
+				return fmt.Errorf("%w: the leader assigned lane %d to worker %s, but that lane is outside 0 to %d or is assigned twice; this is a bug in lockstep", ErrInvalid, l, m.Worker, j.Lanes-1)
 			}
 			owned[l] = true
 			lanes++
@@ -97,7 +97,7 @@ func (o *Start) check(s *State, j *Job) error {
 		}
 	}
 	if lanes != j.Lanes {
-		return fmt.Errorf("%w: only %d of %d lanes have an owner", ErrInvalid, lanes, j.Lanes)
+		return fmt.Errorf("%w: the leader assigned only %d of the job's %d lanes to workers; this is a bug in lockstep", ErrInvalid, lanes, j.Lanes)
 	}
 	return nil
 }
@@ -218,7 +218,7 @@ func (o *Hold) apply(s *State, c Command) (string, error) {
 			return fmt.Errorf("%w: the job has already ended (%s)", ErrPhase, j.Phase)
 		}
 		if o.Generation != j.Generation {
-			return fmt.Errorf("%w: it would pause generation %d, but the job is at generation %d", ErrStale, o.Generation, j.Generation)
+			return fmt.Errorf("%w: the leader tried to pause the job's workers (generation %d), but they have changed in the meantime (generation %d)", ErrStale, o.Generation, j.Generation)
 		}
 		j.crashed(s, c, o.Crashes)
 		if j.Phase == Running && !c.version1 {

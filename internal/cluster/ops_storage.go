@@ -122,7 +122,7 @@ func (o *Stored) Wanted(j *Job) error {
 	case o.Parts != nil && o.Cursor != nil:
 		return fmt.Errorf("%w: a checkpoint cannot be stored in parts", ErrInvalid)
 	case o.Key != j.Key:
-		return fmt.Errorf("%w: the job was rolled back", ErrStale)
+		return fmt.Errorf("%w: the file was saved before the job was rolled back to an earlier checkpoint", ErrStale)
 	case o.Optimizer && (o.Parts != nil || o.Cursor != nil || j.Phase == Succeeded && o.Blob != j.Optimizer):
 		return fmt.Errorf("%w: the file is not the job's final optimizer state", ErrPhase)
 	case j.Phase == Succeeded && !o.Optimizer && (o.Cursor != nil || o.Blob.SHA256 != j.WeightsSHA):
@@ -222,7 +222,7 @@ func (*Rewind) kind() string { return "rewind" }
 func (o *Rewind) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if j.Phase.Ended() || o.Generation != j.Generation || j.Floor() == nil {
-			return fmt.Errorf("%w: generation %d can no longer go back to an earlier checkpoint", ErrStale, o.Generation)
+			return fmt.Errorf("%w: the job cannot go back to an earlier checkpoint, because it has ended, has no checkpoint, or its workers have changed since generation %d", ErrStale, o.Generation)
 		}
 		j.log(c.At, c.Node, "no worker has the checkpoint at %s: the job continues %s, with the same result", s.position(j.Floor().Cursor), j.remaining(s))
 		if j.Abandoned == nil || j.Abandoned.Cursor.Compare(j.floorCursor()) < 0 {

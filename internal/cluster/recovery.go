@@ -137,6 +137,5 @@ func (s *State) Resolve(reference string) (string, error) {
 	if j == nil && h == nil && s.wasDeleted(id) {
 		return id, nil
 	}
-	return "", fmt.Errorf("%s is lost: the cluster has gone back to a state from before the job was submitted, and now has %w. Submit it again, unless a restore or a worker "+
-		"that has its model brings it back; an administrator can see the details with `lockstep cluster report`", id, ErrNotFound)
+	return "", fmt.Errorf("job %s is lost: the cluster was reset to a state from before the job was submitted, and now has %w. A later backup, or a worker that has its model, may bring it back; otherwise submit it again. An administrator can see the details with `lockstep cluster report`", id, ErrNotFound)
 }

@@ -26,7 +26,7 @@ func (*Revoke) kind() string { return "revoke" }
 
 func (o *Revoke) apply(s *State, c Command) (string, error) {
 	if o.Name == "" {
-		return "", fmt.Errorf("%w: a revocation needs a name", ErrInvalid)
+		return "", fmt.Errorf("%w: the name of the certificate to revoke is missing", ErrInvalid)
 	}
 	r, all := Revocation{o.Name, c.At, o.KeepSerial}, slices.Clone(s.revoked)
 	i, found := slices.BinarySearchFunc(all, o.Name, func(r Revocation, name string) int { return cmp.Compare(r.Name, name) })

@@ -132,8 +132,11 @@ type StartSearch struct {
 func (*StartSearch) kind() string { return "start_search" }
 
 func (o *StartSearch) apply(s *State, c Command) (string, error) {
-	if o.Name == "" || o.Planned < 1 || o.Planned > MaxTrials {
-		return "", fmt.Errorf("%w: the search %q has %d trials, but a search needs a name and 1 to %d trials", ErrInvalid, o.Name, o.Planned, MaxTrials)
+	if o.Name == "" {
+		return "", fmt.Errorf("%w: the search has no name", ErrInvalid)
+	}
+	if o.Planned < 1 || o.Planned > MaxTrials {
+		return "", fmt.Errorf("%w: the search %q has %d trials, but it must have 1 to %d trials", ErrInvalid, o.Name, o.Planned, MaxTrials)
 	}
 	var ended []*Search
 	running := 0
@@ -189,7 +192,7 @@ func (*RecordTrial) kind() string { return "record_trial" }
 func (o *RecordTrial) apply(s *State, _ Command) (string, error) {
 	return s.changeSearch(o.Search, func(h *Search) error {
 		if o.Trial < 0 || o.Trial > min(len(h.Trials), h.Planned) {
-			return fmt.Errorf("%w: trial %d is out of order: the search has recorded %d of %d trials", ErrInvalid, o.Trial, len(h.Trials), h.Planned)
+			return fmt.Errorf("%w: trial %d cannot be recorded yet, because the search has recorded only %d of its %d trials", ErrInvalid, o.Trial, len(h.Trials), h.Planned)
 		}
 		if o.Trial == len(h.Trials) {
 			h.Trials = append(h.Trials, SearchTrial{})
@@ -205,7 +208,7 @@ func (o *RecordTrial) apply(s *State, _ Command) (string, error) {
 func (o *Submit) submitTrial(s *State, c Command) (job string, err error) {
 	_, err = s.changeSearch(o.Search, func(h *Search) (err error) {
 		if o.Trial < 0 || o.Trial >= len(h.Trials) {
-			return fmt.Errorf("%w: trial %d was not recorded", ErrInvalid, o.Trial)
+			return fmt.Errorf("%w: the search has no record of trial %d", ErrInvalid, o.Trial)
 		}
 		t := &h.Trials[o.Trial]
 		if s.jobs[t.Job] == nil {

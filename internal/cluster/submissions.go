@@ -190,7 +190,7 @@ func (o *PutSubmission) TextFields() []TextField {
 func (o *PutSubmission) apply(s *State, c Command) (string, error) {
 	u := o.Submission
 	if u.Name == "" || u.RequestID == "" || u.Phase != Uploading && u.Phase != Preparing {
-		return "", fmt.Errorf("%w: a submission needs a name, a request id and a phase", ErrInvalid)
+		return "", fmt.Errorf("%w: the submission lacks its name, its request id or its phase", ErrInvalid)
 	}
 
 	old := s.submission(u.Owner, u.RequestID)
@@ -262,7 +262,7 @@ func (o *EndSubmission) apply(s *State, c Command) (string, error) {
 	old := s.submission(o.Owner, o.RequestID)
 	switch {
 	case o.To != "" && o.To != Failed && o.To != Cancelled:
-		return "", fmt.Errorf("%w: a submission cannot end as %.100q", ErrInvalid, o.To)
+		return "", fmt.Errorf("%w: %.100q is not a valid final state for a submission", ErrInvalid, o.To)
 	case old == nil || old.Phase != o.From:
 		return "", nil
 	case o.To == "":

@@ -52,7 +52,7 @@ func (o *PutToken) apply(s *State, c Command) (string, error) {
 	})
 	switch i := indexOfToken(all, o.Token.ID); {
 	case o.Token.ID == "" || o.Token.Hash == "":
-		return "", fmt.Errorf("%w: a token needs an id and a hash", ErrInvalid)
+		return "", fmt.Errorf("%w: the new token lacks its id or its hash", ErrInvalid)
 	case i >= 0 && all[i].Hash != o.Token.Hash:
 		return "", fmt.Errorf("%w: another token has the id %s", ErrInvalid, o.Token.ID)
 	case i >= 0:
@@ -82,7 +82,7 @@ func (o *UseToken) apply(s *State, _ Command) (string, error) {
 	}
 	if o.Worker.Name != "" && !slices.Contains(s.joined, o.Worker) {
 		if s.reserves(o.Worker.Name) {
-			return "", fmt.Errorf("%w: the name %s is taken", ErrStale, o.Worker.Name)
+			return "", fmt.Errorf("%w: another worker already has the name %s", ErrStale, o.Worker.Name)
 		}
 		s.joined = append(slices.Clone(s.joined[max(0, len(s.joined)+1-maxJoined):]), o.Worker)
 	}

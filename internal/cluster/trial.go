@@ -59,7 +59,7 @@ func (o *Verdict) apply(s *State, c Command) (string, error) {
 			return err
 		}
 		if o.Worker == "" || o.Worker != j.Trial.Worker {
-			return fmt.Errorf("%w: the job is not being timed without worker %q", ErrStale, o.Worker)
+			return fmt.Errorf("%w: the leader is no longer measuring whether the job is faster without worker %q", ErrStale, o.Worker)
 		}
 		suspended := maps.Clone(j.Suspended)
 		delete(suspended, o.Worker)

@@ -97,7 +97,7 @@ type submission struct {
 func (s *server) submit(w http.ResponseWriter, r *http.Request) {
 	var job submission
 	if err := json.NewDecoder(bodyOf(w, r, maxListing)).Decode(&job); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("read the job file: %w", err))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("cannot read the job file: %w", err))
 		return
 	}
 	if len(job.File) > maxJobFile {
@@ -162,7 +162,7 @@ func (s *server) announce(w http.ResponseWriter, r *http.Request) {
 		Done, Total int64
 	}
 	if err := json.NewDecoder(bodyOf(w, r, maxBytes)).Decode(&upload); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("read the progress: %w", err))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("cannot read the upload's progress from the request: %w", err))
 		return
 	}
 

@@ -26,7 +26,7 @@ func (s *server) checkRoom(w http.ResponseWriter, r *http.Request) {
 		PackedImages int64 `json:"packed_images"`
 	}
 	if err := json.NewDecoder(bodyOf(w, r, maxListing)).Decode(&job); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("read the list of files: %w", err))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("cannot read the list of files in the request: %w", err))
 		return
 	}
 
@@ -46,7 +46,7 @@ func (s *server) describe(w http.ResponseWriter, r *http.Request) {
 		Target string `json:"target"`
 	}
 	if err := json.NewDecoder(bodyOf(w, r, maxListing)).Decode(&asked); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("read the list of files: %w", err))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("cannot read the list of files in the request: %w", err))
 		return
 	}
 	found, err := s.conf.Uploads.Describe(r.Context(), &pb.DescribeUploadRequest{Upload: asked.message(), Target: asked.Target})

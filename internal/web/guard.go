@@ -40,7 +40,7 @@ func sameOriginOnly(hosts []string, next http.Handler) http.Handler {
 	next = http.NewCrossOriginProtection().Handler(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !secure.KnownHost(r.Host, hosts) {
-			refuse(w, http.StatusMisdirectedRequest, fmt.Errorf("this server does not know the name %q: use its IP address or, on a coordinator, add the name to --http-hosts", r.Host))
+			refuse(w, http.StatusMisdirectedRequest, fmt.Errorf("this server does not accept requests for the host name %q: use its IP address or, on a coordinator, add the name to --http-hosts", r.Host))
 			return
 		}
 		next.ServeHTTP(w, r)

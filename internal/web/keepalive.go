@@ -28,7 +28,7 @@ func keepAlive(handle http.HandlerFunc) http.HandlerFunc {
 		// Read the whole request first, because HTTP/1 cannot read it once the response has begun.
 		body, err := io.ReadAll(bodyOf(w, r, maxListing))
 		if err != nil {
-			refuse(w, http.StatusBadRequest, fmt.Errorf("read the request: %w", err))
+			refuse(w, http.StatusBadRequest, fmt.Errorf("cannot read the request: %w", err))
 			return
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))

@@ -27,7 +27,7 @@ func (s *server) seesData(r *http.Request) func(owner string) bool {
 func (s *server) list(w http.ResponseWriter, r *http.Request) {
 	limit, err := strconv.Atoi(cmp.Or(r.FormValue("limit"), "0"))
 	if err != nil || limit < 0 {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("limit: expected a number of runs, got %q", r.FormValue("limit")))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("the URL parameter limit must be a number of runs, but it is %q", r.FormValue("limit")))
 		return
 	}
 	var found runs.Listing

@@ -77,7 +77,7 @@ func (l listing) message() *pb.Upload {
 func (s *server) missing(w http.ResponseWriter, r *http.Request) {
 	var files []blobstore.File
 	if err := json.NewDecoder(bodyOf(w, r, maxListing)).Decode(&files); err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("read the list of files: %w", err))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("cannot read the list of files in the request: %w", err))
 		return
 	}
 
@@ -99,7 +99,7 @@ func (s *server) receive(w http.ResponseWriter, r *http.Request) {
 	r.Body = bodyOf(w, r, maxBatch)
 	form, err := r.MultipartReader()
 	if err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("read the files: %w", err))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("cannot read the uploaded files: %w", err))
 		return
 	}
 
@@ -151,7 +151,7 @@ func (b *batch) nextField() (err error) {
 	name := b.field.FormName()
 	_, err = fmt.Sscanf(name, "%x:%d:%d:%d\n", &b.hash, &b.size, &b.from, &b.to)
 	if err != nil || len(b.hash) != sha256.Size || b.from < 0 || b.from > b.to || b.to > b.size {
-		return fmt.Errorf("the field %.200q does not name a part of a file; expected SHA256:SIZE:FROM:TO", name)
+		return fmt.Errorf("the upload has a form field with the invalid name %.200q. Each field must be named SHA256:SIZE:FROM:TO, which gives a file's hash, its size, and the range of its bytes that the field contains", name)
 	}
 	return nil
 }

@@ -163,7 +163,7 @@ func (c *Conn) checkSendDeadline() {
 	case s.ctx.Err() != nil:
 		c.fail(context.Cause(s.ctx))
 	case !time.Now().Before(s.until):
-		c.fail(c.blameRight(fmt.Errorf("it has stopped receiving data: %w of %s", ErrTimeout, s.wait)))
+		c.fail(c.blameRight(fmt.Errorf("it has stopped receiving data (%w of %s)", ErrTimeout, s.wait)))
 	default:
 		c.sendTimer.Reset(min(time.Until(s.until), sendCheckInterval))
 	}
@@ -223,7 +223,7 @@ func (c *Conn) recvStream(ctx context.Context, wait time.Duration) (*ringlink.Se
 	case s, ok := <-c.in:
 		return c.received(s, ok)
 	case <-c.recvTimer.C:
-		err = c.blameLeft(fmt.Errorf("it sent no data: %w of %s", ErrTimeout, wait))
+		err = c.blameLeft(fmt.Errorf("it sent no data (%w of %s)", ErrTimeout, wait))
 	case <-c.broken:
 	case <-c.closing:
 	case <-ctx.Done():

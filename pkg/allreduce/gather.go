@@ -17,7 +17,7 @@ func (r *Ring) Gather(ctx context.Context, parts [][]int32) error {
 	case len(parts) != r.size:
 		return fmt.Errorf("allreduce: Gather got %d parts, but needs one for each of the ring's %d members", len(parts), r.size)
 	case r.broken != nil:
-		return fmt.Errorf("the ring broke earlier: %w", r.broken)
+		return fmt.Errorf("an earlier all-reduce between these workers already failed: %w", r.broken)
 	case r.size == 1:
 		return ctx.Err()
 	}
@@ -121,7 +121,7 @@ func (g *gather) recv(ctx context.Context, t, leg int) error {
 		want += len(g.slice(h, f.recv+i))
 	}
 	if err == nil && len(payload) != want {
-		err = fmt.Errorf("%w: payload bytes %d, want %d", ringlink.ErrFrame, len(payload), want)
+		err = fmt.Errorf("%w: it has %d bytes of data, but %d were expected", ringlink.ErrFrame, len(payload), want)
 	}
 	if err != nil {
 		return g.blame(g.rank-f.distance, int(h.Round), err)

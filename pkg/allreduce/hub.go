@@ -150,13 +150,13 @@ func (h *Hub) hold(c *Conn) error {
 	defer h.mu.Unlock()
 	old := h.newest[c.m.Job]
 	if old != nil && old.m.Generation >= c.m.Generation {
-		return fmt.Errorf("job %s: cannot join generation %d: %w: this worker has already joined generation %d", c.m.Job, c.m.Generation, ErrStale, old.m.Generation)
+		return fmt.Errorf("job %s: this worker cannot join the outdated set of workers number %d: %w (it has already joined set number %d)", c.m.Job, c.m.Generation, ErrStale, old.m.Generation)
 	}
 	h.newest[c.m.Job] = c
 	close(h.changed)
 	h.changed = make(chan struct{})
 	if old != nil {
-		old.fail(fmt.Errorf("%w: this worker has joined generation %d", ErrStale, c.m.Generation))
+		old.fail(fmt.Errorf("%w (this worker has joined generation %d of the set)", ErrStale, c.m.Generation))
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func (h *Hub) serve(r *rawgrpc.Request) error {
 	md, _ := metadata.FromIncomingContext(ctx)
 	who, err := parseCaller(md)
 	if err != nil {
-		return status.Errorf(codes.InvalidArgument, "invalid request to connect to a ring: %v", err)
+		return status.Errorf(codes.InvalidArgument, "another worker sent an invalid request to connect for the all-reduce; check that all workers run the same release: %v", err)
 	}
 	c, err := h.awaitConn(ctx, who)
 	if err != nil {
@@ -202,7 +202,7 @@ func (h *Hub) awaitConn(ctx context.Context, who caller) (*Conn, error) {
 		select {
 		case <-changed:
 		case <-timeout.C:
-			return nil, status.Errorf(codes.FailedPrecondition, "ring of job %s: this worker did not join generation %d within %s", who.job, who.generation, h.opts.BeginTimeout)
+			return nil, status.Errorf(codes.FailedPrecondition, "job %s: this worker was not ready to train with the current set of workers (generation %d) within %s", who.job, who.generation, h.opts.BeginTimeout)
 		case <-ctx.Done():
 			return nil, status.FromContextError(ctx.Err()).Err()
 		}
@@ -220,10 +220,10 @@ func (h *Hub) attachLeft(who caller) (*Conn, <-chan struct{}, error) {
 		return nil, h.changed, nil
 	}
 	if c.m.Generation > who.generation {
-		return nil, nil, status.Errorf(codes.FailedPrecondition, "ring of job %s: generation %d is over, and this worker has joined generation %d", who.job, who.generation, c.m.Generation)
+		return nil, nil, status.Errorf(codes.FailedPrecondition, "job %s: the connecting worker belongs to an outdated set of workers (generation %d); this worker has already joined generation %d", who.job, who.generation, c.m.Generation)
 	}
 	if who.size != len(c.m.Members) || who.rank != c.m.leftRank() || who.size == 1 {
-		return nil, nil, status.Errorf(codes.InvalidArgument, "ring of job %s: rank %d of %d connected to rank %d of %d, which is not its right neighbour", who.job, who.rank, who.size, c.m.Rank, len(c.m.Members))
+		return nil, nil, status.Errorf(codes.InvalidArgument, "job %s: the workers disagree about their order in the all-reduce ring: rank %d of %d connected to rank %d of %d, which is not its right neighbour", who.job, who.rank, who.size, c.m.Rank, len(c.m.Members))
 	}
 	if err := c.takeLeft(); err != nil {
 		return nil, nil, err

@@ -78,13 +78,13 @@ func testNeighbourOfAnotherGeneration(t *testing.T) {
 		code                   codes.Code
 		want                   string
 	}{
-		{"4", "1", "2", codes.FailedPrecondition, "generation 4 is over"},
-		{"6", "1", "2", codes.FailedPrecondition, "generation 6 within 300ms"},
+		{"4", "1", "2", codes.FailedPrecondition, "outdated set of workers (generation 4)"},
+		{"6", "1", "2", codes.FailedPrecondition, "(generation 6) within 300ms"},
 		{"5", "0", "2", codes.InvalidArgument, "not its right neighbour"},
 		{"5", "1", "3", codes.InvalidArgument, "not its right neighbour"},
-		{"5", "1", "2", codes.AlreadyExists, "already connected"},
+		{"5", "1", "2", codes.AlreadyExists, "second connection"},
 		{"x", "1", "2", codes.InvalidArgument, "metadata lockstep-generation"},
-		{"", "-1", "99999999999", codes.InvalidArgument, "want one value"},
+		{"", "-1", "99999999999", codes.InvalidArgument, "must have one value"},
 	} {
 		err := callRing(t, peers[0], metadata.Pairs("lockstep-job", "digits-1",
 			"lockstep-generation", c.generation, "lockstep-rank", c.rank, "lockstep-size", c.size))

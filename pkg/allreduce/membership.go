@@ -36,7 +36,7 @@ func (m Membership) Validate() error {
 		errs = append(errs, errors.New("Job is empty"))
 	}
 	if m.Rank < 0 || m.Rank >= len(m.Members) {
-		errs = append(errs, fmt.Errorf("Rank %d: must be at least 0 and less than the number of members, %d", m.Rank, len(m.Members)))
+		errs = append(errs, fmt.Errorf("Rank is %d, but it must be at least 0 and less than the number of members, %d", m.Rank, len(m.Members)))
 	}
 	for i, w := range m.Members {
 		if len(m.Members) > 1 && w.Address == "" {
@@ -105,7 +105,7 @@ func parseCaller(md metadata.MD) (caller, error) {
 	one := func(key string) string {
 		v := md.Get(key)
 		if len(v) != 1 || v[0] == "" {
-			errs = append(errs, fmt.Errorf("metadata %s: want one value, got %d", key, len(v)))
+			errs = append(errs, fmt.Errorf("the gRPC metadata %s must have one value, but it has %d", key, len(v)))
 			return "0"
 		}
 		return v[0]
@@ -113,14 +113,14 @@ func parseCaller(md metadata.MD) (caller, error) {
 	number := func(key string) uint64 {
 		n, err := strconv.ParseUint(one(key), 10, 64)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("metadata %s: %w", key, err))
+			errs = append(errs, fmt.Errorf("the gRPC metadata %s is not a valid number: %w", key, err))
 		}
 		return n
 	}
 	small := func(key string) int {
 		n := number(key)
 		if n > 1<<20 {
-			errs = append(errs, fmt.Errorf("metadata %s: %d is too large", key, n))
+			errs = append(errs, fmt.Errorf("the gRPC metadata %s is %d, which is too large", key, n))
 			return 0
 		}
 		return int(n)

@@ -68,7 +68,7 @@ func (r *Ring) start(ctx context.Context, o operands) error {
 	case o.width < 2 || o.width > 32:
 		return fmt.Errorf("allreduce: cannot pack a sum into %d bits: the width must be 2 to 32", o.width)
 	case r.broken != nil:
-		return fmt.Errorf("the ring broke earlier: %w", r.broken)
+		return fmt.Errorf("an earlier all-reduce between these workers already failed: %w", r.broken)
 	case r.size == 1 || o.len() == 0:
 		bitpack.Round(o.v, o.width)
 		return cmp.Or(r.finishPacked(ctx), ctx.Err())

@@ -61,13 +61,13 @@ func (o Options) withDefaults(size int) (Options, error) {
 	}
 	var errs []error
 	if o.SegmentBytes < 4 || o.SegmentBytes > MaxSegmentBytes || o.SegmentBytes%4 != 0 {
-		errs = append(errs, fmt.Errorf("SegmentBytes %d: must be a multiple of 4 from 4 to %d", o.SegmentBytes, MaxSegmentBytes))
+		errs = append(errs, fmt.Errorf("SegmentBytes is %d, but it must be a multiple of 4 from 4 to %d", o.SegmentBytes, MaxSegmentBytes))
 	}
 	if o.Window < 1 || o.Window > DefaultWindow {
-		errs = append(errs, fmt.Errorf("Window %d: must be 1 to %d, which is the number of segments that a link can buffer", o.Window, DefaultWindow))
+		errs = append(errs, fmt.Errorf("Window is %d, but it must be 1 to %d, which is the number of segments that a link can buffer", o.Window, DefaultWindow))
 	}
 	if o.StepTimeout < 0 {
-		errs = append(errs, fmt.Errorf("StepTimeout %s: must not be negative", o.StepTimeout))
+		errs = append(errs, fmt.Errorf("StepTimeout is %s, but it must not be negative", o.StepTimeout))
 	}
 	if len(o.Members) != 0 && len(o.Members) != size {
 		errs = append(errs, fmt.Errorf("Members has %d names, but the ring has %d members", len(o.Members), size))
@@ -177,7 +177,7 @@ type operation[T number] struct {
 
 func sum[T number](ctx context.Context, r *Ring, v []T, kind ringlink.Kind) error {
 	if r.broken != nil {
-		return fmt.Errorf("the ring broke earlier: %w", r.broken)
+		return fmt.Errorf("an earlier all-reduce between these workers already failed: %w", r.broken)
 	}
 	if r.size == 1 || len(v) == 0 {
 		return ctx.Err()
@@ -295,7 +295,7 @@ func (r *Ring) blame(rank, round int, err error) error {
 	}
 	for _, own := range []error{context.Canceled, context.DeadlineExceeded, ErrClosed, ErrStale} {
 		if errors.Is(err, own) {
-			return fmt.Errorf("ring round %d: %w", round, err)
+			return fmt.Errorf("the all-reduce between the workers failed (round %d): %w", round, err)
 		}
 	}
 	return &NeighbourError{WorkerID: r.name(mod(rank, r.size)), Round: round, Err: err}

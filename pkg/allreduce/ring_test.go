@@ -134,9 +134,9 @@ func TestMismatchesAreNamed(t *testing.T) {
 		one        func(context.Context, *allreduce.Ring) error
 		want       string
 	}{
-		{"length", 5, int32s(9), "vector length 9, want 8"},
-		{"kind", 5, floats, "a sum of float32, want int32"},
-		{"generation", 4, int32s(8), "generation 4, want 5"},
+		{"length", 5, int32s(9), "vector length 9, but 8 was expected"},
+		{"kind", 5, floats, "element type float32, but int32 was expected"},
+		{"generation", 4, int32s(8), "generation 4, but 5 was expected"},
 		{"nothing", 5, twice, ""}, // a sum of no elements is no operation
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -159,7 +159,7 @@ func TestMismatchesAreNamed(t *testing.T) {
 			if !errors.Is(errs[0], ringlink.ErrFrame) || !strings.Contains(errs[0].Error(), c.want) {
 				t.Errorf("rank 0: %v, want %q", errs[0], c.want)
 			}
-			if err := r0.SumInt32(t.Context(), make([]int32, 1)); err == nil || !strings.Contains(err.Error(), "broke earlier") {
+			if err := r0.SumInt32(t.Context(), make([]int32, 1)); err == nil || !strings.Contains(err.Error(), "already failed") {
 				t.Errorf("a sum on a broken ring: %v", err)
 			}
 		})
@@ -214,9 +214,9 @@ func TestNewRefuses(t *testing.T) {
 		{2, 2, link, allreduce.Options{}, "rank 2 of 2"},
 		{-1, 2, link, allreduce.Options{}, "rank -1 of 2"},
 		{0, 2, nil, allreduce.Options{}, "needs a link"},
-		{0, 2, link, allreduce.Options{SegmentBytes: 6}, "SegmentBytes 6"},
-		{0, 2, link, allreduce.Options{Window: 9}, "Window 9"},
-		{0, 2, link, allreduce.Options{StepTimeout: -1}, "StepTimeout -1ns"},
+		{0, 2, link, allreduce.Options{SegmentBytes: 6}, "SegmentBytes is 6"},
+		{0, 2, link, allreduce.Options{Window: 9}, "Window is 9"},
+		{0, 2, link, allreduce.Options{StepTimeout: -1}, "StepTimeout is -1ns"},
 		{0, 2, link, allreduce.Options{Members: []string{"a"}}, "Members has 1 names"},
 	} {
 		if _, err := allreduce.New(c.rank, c.size, c.link, c.opts); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -16,8 +16,14 @@ type Schedule struct {
 // NewSchedule returns the given rank's schedule for summing n > 0 numbers in a ring of at least two ranks. All ranks
 // send the same number of messages.
 func NewSchedule(rank, size, n int, o Options) (Schedule, error) {
-	if size < 2 || rank < 0 || rank >= size || n < 1 {
-		return Schedule{}, fmt.Errorf("allreduce: there is no schedule for rank %d of %d and a sum of %d numbers: it needs at least 2 members, a rank among them, and at least 1 number", rank, size, n)
+	if size < 2 {
+		return Schedule{}, fmt.Errorf("allreduce: a schedule needs at least 2 members, but the ring has %d", size)
+	}
+	if rank < 0 || rank >= size {
+		return Schedule{}, fmt.Errorf("allreduce: there is no rank %d in a ring of %d members", rank, size)
+	}
+	if n < 1 {
+		return Schedule{}, fmt.Errorf("allreduce: a schedule needs at least 1 number to sum, but it got %d", n)
 	}
 	o, err := o.withDefaults(size)
 	if err != nil {

@@ -21,7 +21,7 @@ const keyAccepted = "lockstep-accepted"
 // redialBackoff is how long to wait before redialing a neighbour that is not available yet.
 const redialBackoff = 50 * time.Millisecond
 
-var errNotTaken = errors.New("it answered, but did not accept the ring connection")
+var errNotTaken = errors.New("it answered, but did not accept the connection for the all-reduce")
 
 // dialRight opens the stream to the right neighbour, and starts the goroutines that monitor and close it. The argument
 // reach is the time limit for establishing a network connection. Once connected, dialRight waits until the neighbour
@@ -31,7 +31,7 @@ func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d *wireDialer
 	defer giveUp(nil)
 	late := time.AfterFunc(reach, func() {
 		if !d.reached() {
-			giveUp(fmt.Errorf("it could not be reached: %w of %s", ErrTimeout, reach))
+			giveUp(fmt.Errorf("it could not be reached (%w of %s)", ErrTimeout, reach))
 		}
 	})
 	defer late.Stop()
@@ -43,10 +43,10 @@ func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d *wireDialer
 			break
 		}
 		if ctx.Err() != nil {
-			return c.blameRight(fmt.Errorf("it did not accept the ring connection: %w", errors.Join(context.Cause(ctx), cmp.Or(last, err))))
+			return c.blameRight(fmt.Errorf("it did not accept the connection for the all-reduce: %w", errors.Join(context.Cause(ctx), cmp.Or(last, err))))
 		}
 		if status.Code(err) != codes.Unavailable {
-			return c.blameRight(fmt.Errorf("it refused the ring connection: %w", err))
+			return c.blameRight(fmt.Errorf("it refused the connection for the all-reduce: %w", err))
 		}
 		// A dial can hit the deadline just before ctx reports it. Do not let that timeout replace the earlier error.
 		if deadline, ok := ctx.Deadline(); !ok || time.Now().Before(deadline) {
@@ -99,9 +99,9 @@ func (c *Conn) takeLeft() error {
 	defer c.mu.Unlock()
 	switch {
 	case c.closed, c.cause != nil:
-		return status.Errorf(codes.FailedPrecondition, "ring of job %s: this worker has already left generation %d", c.m.Job, c.m.Generation)
+		return status.Errorf(codes.FailedPrecondition, "job %s: this worker has already left the set of workers that the connection is for (generation %d)", c.m.Job, c.m.Generation)
 	case c.leftAttached:
-		return status.Errorf(codes.AlreadyExists, "ring of job %s: in generation %d, this worker's left neighbour is already connected", c.m.Job, c.m.Generation)
+		return status.Errorf(codes.AlreadyExists, "job %s: this worker refuses a second connection from its neighbour in the all-reduce ring (generation %d)", c.m.Job, c.m.Generation)
 	}
 	c.leftAttached = true
 	c.work.Add(1)

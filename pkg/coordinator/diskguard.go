@@ -46,7 +46,7 @@ func (c *Coordinator) logHangs(ctx context.Context) {
 		err := c.raft.Disk().Err()
 		switch {
 		case errors.Is(err, watchdog.ErrStalled) && !hung:
-			c.log.Error("this coordinator is stalled, so it takes no part in the cluster's decisions", zap.Error(err), zap.String("goroutines", watchdog.StackTraces()))
+			c.log.Error("this coordinator has stopped making progress, so it takes no part in the cluster's decisions", zap.Error(err), zap.String("goroutines", watchdog.StackTraces()))
 		case err != nil && !hung:
 			c.log.Error("this coordinator takes no part in decisions until its disk works again", zap.Error(err))
 		case err == nil && hung:

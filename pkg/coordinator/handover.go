@@ -56,7 +56,7 @@ func retire(ctx context.Context, conf Config, left *raftnode.LeftOut) error {
 		f.files, err = filestore.Open(filestore.Config{ID: conf.ID, Dir: conf.DataDir, Limit: conf.SentData, KeepPrepared: true, Log: conf.Log, Read: state.Read, Group: noGroup{}})
 	}
 	if err != nil {
-		return fmt.Errorf("%w. Do not delete %s, because it may have the only copies of some models. It cannot be read, so they were not handed over: %w", left, conf.DataDir, err)
+		return fmt.Errorf("%w. Do not delete %s: it may have the only copies of some models, and they could not be copied to the running cluster, because the directory cannot be read: %w", left, conf.DataDir, err)
 	}
 	only, err := f.handOver(ctx, left.By)
 	if err != nil {

@@ -118,7 +118,7 @@ func (s *jobs) noteUser(ctx context.Context, job, change string) {
 		return
 	}
 	if _, err := s.c.propose(&cluster.Note{Job: job, Worker: s.c.conf.ID, Message: change + " by " + user}); err != nil {
-		s.c.log.Warn("could not record who changed a job", zap.String("job", job), zap.String("user", user), zap.String("change", change), zap.Error(err))
+		s.c.log.Warn("could not add the name of the user who changed a job to that job's log", zap.String("job", job), zap.String("user", user), zap.String("change", change), zap.Error(err))
 	}
 }
 

@@ -69,8 +69,14 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	if _, err := a.jobs.leader(); err != nil {
 		return nil, err
 	}
-	if _, _, err := net.SplitHostPort(r.Address); err != nil || r.Id == "" || len(raftnode.PeerName(r.Id, r.Address, buildinfo.LogVersion)) > raftnode.MaxName {
-		return nil, status.Errorf(codes.InvalidArgument, "cannot add coordinator %q at %q: it needs a short name, and an address of the form host:port", r.Id, r.Address)
+	if _, _, err := net.SplitHostPort(r.Address); err != nil {
+		return nil, status.Errorf(codes.InvalidArgument, "cannot add coordinator %q: its address %q does not have the form host:port", r.Id, r.Address)
+	}
+	if r.Id == "" {
+		return nil, status.Errorf(codes.InvalidArgument, "cannot add the coordinator at %q: its name is missing", r.Address)
+	}
+	if len(raftnode.PeerName(r.Id, r.Address, buildinfo.LogVersion)) > raftnode.MaxName {
+		return nil, status.Errorf(codes.InvalidArgument, "cannot add coordinator %q at %q: its name and address are too long; choose a shorter name", r.Id, r.Address)
 	}
 	known := a.c.raft.Members()
 	if old, ok := known[r.Id]; ok && old != r.Address {
@@ -88,7 +94,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 			return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s is a member of the cluster, but did not copy the cluster's state in time: %v", r.Id, err)
 		}
 		if err := a.c.raft.Retract(r.Id, r.Address, changeTimeout); err != nil {
-			a.c.log.Warn("cannot remove a coordinator that did not join", zap.String("coordinator", r.Id), zap.Error(err))
+			a.c.log.Warn("a new coordinator failed to join, and it could not be removed from the list of coordinators", zap.String("coordinator", r.Id), zap.Error(err))
 		}
 		return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s did not copy the cluster's state in time, so it is not a member: %v", r.Id, err)
 	}
@@ -105,7 +111,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 			continue
 		}
 		if err := a.awaitCatchUp(ctx, n.Address); err != nil {
-			return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s was added, but coordinator %s does not know that yet: %v", r.Id, n.Id, err)
+			return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s was added, but coordinator %s has not learned of the change yet: %v", r.Id, n.Id, err)
 		}
 	}
 	return &pb.AddResponse{}, nil
@@ -151,7 +157,7 @@ func (a *admin) checkDistance(ctx context.Context, r *pb.AddRequest) error {
 			return nil
 		}
 	}
-	return status.Errorf(codes.FailedPrecondition, "coordinator %s cannot join: its round trip to %s takes %s, but %s", r.Id, a.c.conf.ID, trip.Round(time.Millisecond), distanceAdvice())
+	return status.Errorf(codes.FailedPrecondition, "coordinator %s cannot join: a network round trip between it and %s takes %s, but %s", r.Id, a.c.conf.ID, trip.Round(time.Millisecond), distanceAdvice())
 }
 
 func distanceAdvice() string {

@@ -68,7 +68,7 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 	voters := c.raft.Voters()
 	for _, n := range out {
 		if n.Alive && n.Trouble == "" && voters[n.Id] == "" {
-			n.Trouble = fmt.Sprintf("it has no vote yet; if adding it was interrupted, repeat `lockstep cluster add %s=%s`", n.Id, n.Address)
+			n.Trouble = fmt.Sprintf("it cannot vote in elections yet; if adding it was interrupted, repeat `lockstep cluster add %s=%s`", n.Id, n.Address)
 		}
 	}
 	slices.SortFunc(out, func(a, b *pb.Coordinator) int { return cmp.Compare(a.Id, b.Id) })

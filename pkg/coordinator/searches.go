@@ -29,8 +29,11 @@ type searches struct {
 
 // Submit starts a hyperparameter search, after validating the job file, its data and its search section.
 func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.SubmitSearchResponse, error) {
-	if r.Job == nil || r.Parallel < 0 {
-		return nil, status.Error(codes.InvalidArgument, "the request for a hyperparameter search must contain a job, and its field parallel must not be negative")
+	if r.Job == nil {
+		return nil, status.Error(codes.InvalidArgument, "the request for a hyperparameter search contains no job")
+	}
+	if r.Parallel < 0 {
+		return nil, status.Errorf(codes.InvalidArgument, "parallel, the number of trials that a search runs at once, is %d, but it must not be negative", r.Parallel)
 	}
 	l, err := s.jobs.leader()
 	if err != nil {

@@ -78,7 +78,7 @@ func testSubmitWithUpload(t *testing.T) {
 	}
 	for want, err := range map[string]error{
 		"both set":             try(uploadOf(train), "/data"),
-		"not the id":           try(nil, "sha256:abc"),
+		"does not identify":    try(nil, "sha256:abc"),
 		"not an absolute path": try(&pb.Upload{Root: "data", Files: []*pb.UploadFile{train}}, ""),
 		"not a valid path":     try(uploadOf(uploadFile("", flats)), ""),
 		"must be 32 bytes":     try(uploadOf(&pb.UploadFile{Path: "train.csv", Sha256: []byte("abc")}), ""),

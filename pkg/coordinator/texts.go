@@ -23,6 +23,6 @@ func (c *Coordinator) addSpec(ctx context.Context, job *pb.Job, j *cluster.Job) 
 	if job.SpecYaml, err = c.files.Text(ctx, j.Spec, j.Texts.Spec); err != nil {
 		job.Warnings = append(job.Warnings, err.Error())
 	} else if len(job.SpecYaml) == 0 && j.Abridged() {
-		job.Warnings = append(job.Warnings, "this job was recovered from a worker without its large job file; `lockstep verify --show` reads the job file from the model")
+		job.Warnings = append(job.Warnings, "this job was recovered from a worker, but its job file was too large to be recovered with it; `lockstep verify --show` reads the job file from the model")
 	}
 }

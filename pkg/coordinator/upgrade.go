@@ -112,7 +112,7 @@ func (c *Coordinator) canQueue(ctx context.Context, op *cluster.Submit) error {
 	}
 	// Try to raise the cluster's log version now, because a newly created cluster may not have raised it yet.
 	if err := c.upgrade(ctx); err != nil && c.fsm.Allows(op) != nil {
-		return fmt.Errorf("%w, and this job needs lockstep %s on every coordinator: %w. If the job needs its edition only for mixed or int8 precision, you can use %s instead",
+		return fmt.Errorf("%w, and this job needs lockstep %s on every coordinator: %w. If only mixed or int8 precision makes the job need that release, you can use %s instead",
 			cluster.ErrLogVersion, buildinfo.Number, err, remedy.Set("edition", edition.First))
 	}
 	return nil
@@ -127,13 +127,13 @@ func (c *Coordinator) incompatible(state *pb.StateResponse) string {
 	var why string
 	switch own := c.fsm.LogVersion(); {
 	case state.Edition != buildinfo.Protocol:
-		why = fmt.Sprintf("has protocol %d, and the cluster has %d", state.Edition, buildinfo.Protocol)
+		why = fmt.Sprintf("uses protocol version %d, while the cluster uses version %d", state.Edition, buildinfo.Protocol)
 	case buildinfo.TooOld(state.Version):
 		why = "is older than " + buildinfo.Previous
 	case newestLogOf(state) < own:
-		why = fmt.Sprintf("cannot read the cluster's log version %d", own)
+		why = fmt.Sprintf("cannot read version %d of the Raft log format, which the cluster uses", own)
 	case state.LogVersion > c.conf.newestLog:
-		why = fmt.Sprintf("writes log version %d, and the cluster has %d", state.LogVersion, own)
+		why = fmt.Sprintf("writes version %d of the Raft log format, while the cluster uses version %d", state.LogVersion, own)
 	default:
 		return ""
 	}

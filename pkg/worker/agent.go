@@ -124,7 +124,7 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	}
 	rank := slices.IndexFunc(want.Members, func(m *pb.Member) bool { return m.WorkerId == a.id })
 	if rank < 0 && !want.Invited {
-		a.log.Error("ignored an assignment that does not list this worker as a member", zap.String("job", want.JobId), zap.Uint64("generation", want.Generation))
+		a.log.Error("ignored the leader's order to train a job, because the order does not list this worker", zap.String("job", want.JobId), zap.Uint64("generation", want.Generation))
 		return
 	}
 	if a.job != nil && a.job.id != want.JobId {
@@ -309,7 +309,7 @@ func (a *agent) report(j *assigned, err error) {
 	log := a.log.With(zap.String("job", j.id), zap.Uint64("generation", j.generation), zap.Error(err))
 	var broken *brokenError
 	if errors.As(err, &broken) {
-		log.Warn("ring broken", zap.String("suspect", broken.suspect))
+		log.Warn("training was interrupted; the job will continue once its workers have reconnected", zap.String("suspect", broken.suspect))
 		var held *pb.Cursor
 		if j.replica != nil && j.replica.held {
 			held = j.replica.at.cursor()

@@ -55,10 +55,10 @@ func (g *generation) agree(ctx context.Context) error {
 	floor := positionOf(g.assignment.GetCheckpoint().GetCursor())
 	switch {
 	case len(holders) == 0 && floor != position{}:
-		return &brokenError{err: fmt.Errorf("none of the current workers has the training state of job %s; workers %v have its checkpoint at %s: start one of them",
+		return &brokenError{err: fmt.Errorf("job %s cannot continue, because none of its current workers has its training state. Start one of the workers %v, which have its checkpoint at %s",
 			g.task.job, g.assignment.Checkpoint.WorkerIds, floor)}
 	case len(holders) > 0 && best.compare(floor) < 0:
-		return &brokenError{err: fmt.Errorf("the current workers of job %s only have the training state at %s; workers %v have its newer checkpoint at %s: start one of them",
+		return &brokenError{err: fmt.Errorf("job %s cannot continue, because its current workers only have the older training state at %s. Start one of the workers %v, which have its newer checkpoint at %s",
 			g.task.job, best, g.assignment.Checkpoint.WorkerIds, floor)}
 	case len(holders) == 0:
 		g.replica.start()

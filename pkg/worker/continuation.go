@@ -14,7 +14,7 @@ func (w *worker) prepareContinuing(ctx context.Context, a *pb.Assignment) (*task
 	for _, file := range w.config.ContinueJobs {
 		spec, err := os.ReadFile(file)
 		if err != nil {
-			return nil, local("cannot prepare the job that this one continues: %w", err)
+			return nil, local("cannot load the earlier job from which this job continues: %w", err)
 		}
 		earlier = append(earlier, digestOf(&pb.Assignment{SpecYaml: spec, TrainManifest: a.TrainManifest, TestManifest: a.TestManifest, ValidationManifest: a.ValidationManifest}))
 	}

@@ -49,7 +49,7 @@ func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 		return err
 	}
 	if first.Id == 0 {
-		s.log.Warn("dropped the encoded data, because the leader got a wrong result from some worker")
+		s.log.Warn("dropped the data that this worker had prepared, because the leader found that one of the workers prepared it wrongly")
 		s.host.Forget()
 		return nil
 	}
@@ -68,7 +68,7 @@ func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 	if ctx.Err() != nil {
 		return status.FromContextError(ctx.Err()).Err()
 	}
-	s.log.Warn("stopped encoding data for the leader", zap.Error(err))
+	s.log.Warn("this worker stopped helping the leader to prepare a dataset", zap.Error(err))
 	return status.Error(codes.Aborted, err.Error())
 }
 

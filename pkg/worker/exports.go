@@ -69,7 +69,7 @@ func (e *exports) serve(ctx context.Context, want export, send func(*pb.StateChu
 	defer e.mu.RUnlock()
 	for e.encode == nil || e.offer != want {
 		if ctx.Err() != nil {
-			return fmt.Errorf("job %s: this worker does not have the training state of generation %d at %s: %w",
+			return fmt.Errorf("job %s: another worker asked for the training state (generation %d, %s), but this worker does not have it: %w",
 				want.job, want.generation, position{Epoch: int(want.epoch), Step: int(want.step)}, ctx.Err())
 		}
 		changed := e.changed

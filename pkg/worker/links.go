@@ -60,7 +60,7 @@ type linkMeter struct {
 func (m linkMeter) Measure(ctx context.Context, r *pb.MeasureLinkRequest) (*pb.MeasureLinkResponse, error) {
 	// Require a machine certificate, because the caller chooses the address that this worker will dial.
 	if callerRole(ctx) != secure.Machine {
-		return nil, status.Error(codes.PermissionDenied, "a worker that has joined with a token may not start a network measurement")
+		return nil, status.Error(codes.PermissionDenied, "the calling worker's certificate comes from a join token, so it may not ask another worker to measure the network")
 	}
 	if r.To == nil {
 		return nil, status.Error(codes.InvalidArgument, "the request does not say to which worker the link should be measured")

@@ -88,7 +88,7 @@ func (p *peerServer) FetchState(r *pb.FetchStateRequest, stream pb.Peer_FetchSta
 // which the caller chooses a job, and so the files that this worker reads. Only coordinators make those calls.
 func requireMachine(ctx context.Context) error {
 	if callerRole(ctx) != secure.Machine {
-		return status.Error(codes.PermissionDenied, "a worker that has joined with a token may not read the models of another worker")
+		return status.Error(codes.PermissionDenied, "the calling worker's certificate comes from a join token, so it may not read the models of another worker")
 	}
 	return nil
 }

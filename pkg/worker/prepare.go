@@ -145,7 +145,7 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, members []*pb.
 		if !w.memory.exceeds(need - scratch + j.ThreadMemory(1)) {
 			advice = "start the worker with fewer --threads"
 		}
-		return nil, local("the job needs about %.1f GB of memory for %d lanes, but this worker may use only %.1f GB: %s",
+		return nil, local("the job needs about %.1f GB of memory for this worker's %d lanes (slices of the batch), but this worker may use only %.1f GB: %s",
 			need/1e9, lanes, float64(w.memory.limit)/1e9, advice)
 	}
 	cache := w.memory.train(id, need, j.FeatureCache())

@@ -172,7 +172,7 @@ func TestPrepareChecksTheMemory(t *testing.T) {
 	}
 	defer ready.close()
 	var mine *localError
-	if _, err := ready.newLearner([]int{0}, nil); !errors.As(err, &mine) || !strings.Contains(err.Error(), "GB of memory for 1 lanes") {
+	if _, err := ready.newLearner([]int{0}, nil); !errors.As(err, &mine) || !strings.Contains(err.Error(), "GB of memory for this worker's 1 lanes") {
 		t.Errorf("got %v, want an error of this worker only", err)
 	}
 }

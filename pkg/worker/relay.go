@@ -29,7 +29,7 @@ func chain(holders, behind []int, rank int) (source int, copied bool) {
 	return source, i+len(holders) < len(all)
 }
 
-var errRelayEnded = errors.New("this worker cannot pass the training state on, because its own transfer of the state has ended")
+var errRelayEnded = errors.New("this worker cannot forward the training state to another worker, because it has stopped receiving that state itself")
 
 // relay forwards a training state to the next rank while this worker is still downloading it. A slow receiver slows the
 // download, but a failed receiver does not make the download fail.

@@ -41,7 +41,7 @@ func (a *agent) fitReplica(j *assigned, lanes, widest []int, log *zap.Logger) er
 			if !errors.As(err, new(*localError)) {
 				a.discard(j)
 			}
-			return fmt.Errorf("cannot set up training for lanes %v: %w", lanes, err)
+			return fmt.Errorf("cannot set up training for this worker's slices of the batch (lanes %v): %w", lanes, err)
 		}
 		if r.learner == nil {
 			r.bytes = disk.BytesOf(tensorsOf(l.Checkpoint()))

@@ -16,7 +16,7 @@ func (w *worker) revoke(revocations []*pb.Revocation) {
 		all = append(all, secure.Revocation{Name: r.Name, At: r.At.AsTime(), KeepSerial: r.KeepSerial})
 	}
 	if err := w.revoked.Add(all); err != nil {
-		w.config.Log.Warn("could not save the revoked certificates", zap.Error(err))
+		w.config.Log.Warn("could not save the list of revoked certificates", zap.Error(err))
 	}
 }
 

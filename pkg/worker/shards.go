@@ -104,13 +104,13 @@ func (s *jobShards) advise(err error) error {
 	if !s.preshuffleHelps || !errors.Is(err, shardcache.ErrTooSmall) {
 		return err
 	}
-	return fmt.Errorf("%w. Alternatively, to cache only a part of each lane's data at a time, which changes the model's hash, use %s", err, remedy.SetInEdition("preshuffle", true, 11))
+	return fmt.Errorf("%w. Alternatively, use %s, so that a worker caches only part of its data at a time; that changes the order of the records, and so the model's hash", err, remedy.SetInEdition("preshuffle", true, 11))
 }
 
 // rebuildShards recreates the job's shards from its raw data files, and stores them in this worker's dataset cache. It
 // is the fallback when no other machine has the shards.
 func (w *worker) rebuildShards(ctx context.Context, a *pb.Assignment) (err error) {
-	w.config.Log.Warn("no machine has the shards of the job, so this worker reads its data files", zap.String("job", a.JobId))
+	w.config.Log.Warn("no machine has the job's prepared dataset (its shards), so this worker reads the original data files instead", zap.String("job", a.JobId))
 	from, err := w.allFiles(ctx, a)
 	if err != nil {
 		return err

@@ -183,8 +183,7 @@ func (g *generation) awaitClient(ctx, softStop context.Context, result *pb.Epoch
 	if err := g.synced(ctx); err != nil {
 		return false, err
 	}
-	return false, fmt.Errorf("after step %d, nothing was heard from the job's callback for %s: its program has ended or lost its connection, "+
-		"or the leader cannot reach worker %s (see the leader's log); `lockstep resume` continues the job without the callback",
+	return false, fmt.Errorf("after step %d, the job waited for your callback, but nothing was heard from it for %s. Either your program has ended or lost its connection, or the leader cannot reach worker %s (see the leader's log). `lockstep resume` continues the job without the callback",
 		result.GlobalStep, maxClientSilence, g.members[0].WorkerId)
 }
 

@@ -92,7 +92,7 @@ func Run(ctx context.Context, j *prepare.Job, counts []int, runs int, begin func
 		}
 	}
 	if err := s.Time(ctx, all, runs, begin); err != nil {
-		return nil, fmt.Errorf("time a step: %w", err)
+		return nil, fmt.Errorf("cannot time a training step: %w", err)
 	}
 	alone := math.Inf(1)
 	for _, t := range traced {

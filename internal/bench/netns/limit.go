@@ -57,7 +57,7 @@ func countersOf(pid int, device string) (sent, received float64, err error) {
 	_, counters, _ := strings.Cut(string(text), device+":")
 	fields := strings.Fields(counters)
 	if len(fields) <= sentColumn {
-		return 0, 0, errors.Join(fmt.Errorf("process %d has no counters of %s", pid, device), err)
+		return 0, 0, errors.Join(fmt.Errorf("cannot measure network traffic: process %d has no byte counters for the device %s", pid, device), err)
 	}
 	if sent, err = strconv.ParseFloat(fields[sentColumn], 64); err != nil {
 		return 0, 0, err

@@ -34,7 +34,7 @@ func (n *Network) BehindNAT(ctx context.Context, router Host) (Host, error) {
 	cmd := router.Command(ctx, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward && nft -f -")
 	cmd.Stdin = strings.NewReader(masquerade)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return h, fmt.Errorf("NAT in %s: %w: %s", router.Namespace, err, strings.TrimSpace(string(out)))
+		return h, fmt.Errorf("cannot set up NAT in the network namespace %s: %w: %s", router.Namespace, err, strings.TrimSpace(string(out)))
 	}
 	return h, nil
 }

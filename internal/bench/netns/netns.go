@@ -52,7 +52,7 @@ type Network struct {
 // New creates a network of 1 to 253 hosts. The caller must close it.
 func New(hosts int) (*Network, error) {
 	if hosts < 1 || hosts > maxHosts {
-		return nil, fmt.Errorf("netns: %d hosts: must be 1 to %d", hosts, maxHosts)
+		return nil, fmt.Errorf("cannot simulate %d hosts with network namespaces: the number must be 1 to %d", hosts, maxHosts)
 	}
 	prefix := fmt.Sprintf("lockstep-%08x-", rand.Uint32())
 	n := &Network{Switch: Host{Namespace: prefix + "switch", Address: "10.77.0.254"}}

@@ -139,7 +139,7 @@ func (h Host) newTUN(address string) (device *os.File, err error) {
 	}
 	if err != nil {
 		_ = device.Close() // device may be nil, in which case Close just returns an error.
-		return nil, fmt.Errorf("TUN device in %s: %w", h.Namespace, err)
+		return nil, fmt.Errorf("cannot create a TUN device in the network namespace %s: %w", h.Namespace, err)
 	}
 	return device, nil
 }

@@ -50,7 +50,7 @@ func Own() (ip net.IP, warning string) {
 		return ip, ""
 	}
 	ip = join.Addresses()[0]
-	return ip, fmt.Sprintf("this machine has no default route, so it advertises %s; --advertise names another address", ip)
+	return ip, fmt.Sprintf("this machine has no default route, so it tells other machines to connect to %s; use --advertise to give another address", ip)
 }
 
 // address returns the source address of packets that take this route, or nil if there is none.

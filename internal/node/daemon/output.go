@@ -72,7 +72,7 @@ func (c queuedCore) Dropped() int64 { return c.queue.Dropped() }
 // that the warning looks like any other entry.
 func dropNotice(encoder zapcore.Encoder) func(lines int64) []byte {
 	return func(lines int64) []byte {
-		entry := zapcore.Entry{Level: zap.WarnLevel, Time: time.Now(), Message: "lines were dropped, because this log was blocked"}
+		entry := zapcore.Entry{Level: zap.WarnLevel, Time: time.Now(), Message: "some log lines were dropped, because the log's output was not being read fast enough"}
 		text, err := encoder.EncodeEntry(entry, []zap.Field{zap.Int64("lines", lines)})
 		if err != nil {
 			return nil

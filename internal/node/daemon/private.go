@@ -88,7 +88,7 @@ func (p *privacy) listenIfPrivate(log *zap.Logger, address string, security secu
 	byToken := p.byToken || !localuser.Supported()
 	switch {
 	case !secure.Loopback(address):
-		return nil, fmt.Errorf("--private keeps other machines out, but --listen %s is not a loopback address: leave out one of them", address)
+		return nil, fmt.Errorf("--private keeps other machines out, but --listen %s is not a loopback address: leave out --private, or listen on 127.0.0.1", address)
 	case byToken && p.group != "":
 		return nil, errors.New("--private-group needs an operating system that can identify the user behind a local connection, such as Linux; share the cluster with `lockstep up --listen` instead")
 	case byToken && security.Enabled():

@@ -59,7 +59,7 @@ func (c *Cluster) launch(name, address string, args, env []string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stopping {
-		return fmt.Errorf("%s: the cluster is stopping", name)
+		return fmt.Errorf("cannot start %s, because the local cluster is stopping", name)
 	}
 	if err := p.cmd.Start(); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
@@ -167,7 +167,7 @@ func (p *Process) stop(grace time.Duration) error {
 	default:
 	}
 	if err := p.stdin.Close(); err != nil {
-		return fmt.Errorf("stopping %s: %w", p.Name, err)
+		return fmt.Errorf("cannot stop %s: %w", p.Name, err)
 	}
 	select {
 	case <-p.done:

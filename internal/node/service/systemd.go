@@ -75,7 +75,7 @@ func (s *Service) prepareAccount(ctx context.Context) error {
 	// Ignore the error from show-user, which fails if the user has no session.
 	if lingers, _ := s.run(ctx, "loginctl", "show-user", uid, "--value", "--property=Linger"); lingers != "yes" {
 		if _, err := s.run(ctx, "loginctl", "enable-linger", uid); err != nil {
-			return fmt.Errorf("%w\n  without lingering the service would stop when you log out: have root run `loginctl enable-linger %s`, and try again", err, uid)
+			return fmt.Errorf("%w\n  systemd would stop the service when you log out, because lingering is off for your user: have root run `loginctl enable-linger %s`, and try again", err, uid)
 		}
 	}
 	for began := time.Now(); ; {

@@ -52,7 +52,7 @@ const (
 var ErrDamaged = errors.New("the stored batch is damaged")
 
 // ErrUnfit means that a batch does not match the job, so no worker can train on it. Fail the job.
-var ErrUnfit = errors.New("the loader's batch does not fit the job")
+var ErrUnfit = errors.New("the batch from the data loader does not match the inputs that the job expects")
 
 // Array is one named tensor of a batch, such as the inputs or the targets.
 type Array struct {

@@ -3,7 +3,7 @@ package batchfile
 import "errors"
 
 // ErrEnd means that the client's data loader sent the [End] marker instead of a batch. End the job before this step.
-var ErrEnd = errors.New("the loader has ended the job")
+var ErrEnd = errors.New("the client's data loader has ended the job")
 
 // End returns the marker with which a client's data loader ends its job early. The marker is stored like a batch, so
 // all ranks reach it at the same step, even after a failure.

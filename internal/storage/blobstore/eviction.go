@@ -139,7 +139,7 @@ func (s *Store) evictLocked(need, linked int64, keep map[string]bool) error {
 		}
 		short = need + pending + reserve - free
 		if short > spare {
-			return fmt.Errorf("%w: the files need %s, but the disk has %s left, of which %s must stay free; free space on the disk of %s",
+			return fmt.Errorf("%w: the files need %s, but the disk has %s left, of which %s must stay free, so please free space on the disk of %s",
 				ErrFull, Bytes(need), Bytes(free), Bytes(pending+reserve), s.Machine)
 		}
 	}

@@ -225,7 +225,7 @@ func (f *fetcher) absent() error {
 // files.
 func resend(err error) error {
 	if errors.Is(err, ErrAbsent) {
-		return fmt.Errorf("%w; submit the job again to upload them", err)
+		return fmt.Errorf("%w; submit the job again to upload the files again", err)
 	}
 	return err
 }

@@ -49,7 +49,7 @@ const (
 )
 
 // errOutrun cancels a transfer because another source has proved faster.
-var errOutrun = errors.New("another machine sends faster")
+var errOutrun = errors.New("the download was switched to another machine, which sends faster")
 
 // largest selects the large files that machines forward to each other in a chain. It sorts them by descending size, so
 // that all machines fetch them in the same order.

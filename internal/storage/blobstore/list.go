@@ -76,7 +76,7 @@ func ListFile(id string) (f File, err error) {
 	f.SHA256 = hash
 	f.Size, err = strconv.ParseInt(size, 10, 64)
 	if !known || !isHash(hash) || err != nil || f.Size < 0 || f.Size > maxList {
-		return f, fmt.Errorf("%w: %.200q is not the id of a list of files; leave data_root empty, and list the files in upload", ErrInvalid, id)
+		return f, fmt.Errorf("%w: %.200q does not identify an earlier upload; leave data_root empty in the request, and list the files in its field upload", ErrInvalid, id)
 	}
 	return f, nil
 }
@@ -202,8 +202,11 @@ func (f File) Part() *pb.FilePart {
 func FileOf(p *pb.FilePart) File { return File{hex.EncodeToString(p.GetSha256()), p.GetSize()} }
 
 func (f File) check() error {
-	if !isHash(f.SHA256) || f.Size < 0 {
-		return fmt.Errorf("%w: a file has the sha256 %.100q and the size %d, but the sha256 must be 32 bytes (base64 in JSON) and the size at least 0", ErrInvalid, f.SHA256, f.Size)
+	if !isHash(f.SHA256) {
+		return fmt.Errorf("%w: the sha256 of a file, %.100q, is not a SHA-256 hash; it must be 32 bytes long (base64 in JSON)", ErrInvalid, f.SHA256)
+	}
+	if f.Size < 0 {
+		return fmt.Errorf("%w: the size of a file is negative (%d)", ErrInvalid, f.Size)
 	}
 	return nil
 }

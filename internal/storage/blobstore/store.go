@@ -32,7 +32,7 @@ var (
 	ErrLost = fmt.Errorf("%w", ErrAbsent)
 	// errGap means that a chunk cannot be stored, because earlier bytes of the file are missing or no space was
 	// reserved for it. The sender should call the Missing RPC to learn where to resume.
-	errGap = errors.New("earlier parts of the file are missing, or it was not announced; call Files.Missing to learn where to continue the upload")
+	errGap = errors.New("this piece of the file cannot be stored, because the upload was not announced or earlier pieces are missing; call Files.Missing to learn where to continue the upload")
 )
 
 // syncBytes is how much of a large file is written between two syncs. A single long sync at its
@@ -194,7 +194,7 @@ func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) er
 		return err
 	}
 	if offset < 0 || offset > f.Size || int64(len(data)) > f.Size-offset {
-		return fmt.Errorf("%w: %d bytes at offset %d do not fit into a file of %d bytes", ErrInvalid, len(data), offset, f.Size)
+		return fmt.Errorf("%w: the client sent %d bytes for offset %d, which is outside the file of %d bytes", ErrInvalid, len(data), offset, f.Size)
 	}
 
 	s.mu.Lock()
@@ -262,7 +262,7 @@ func (s *Store) add(f File, have int64, data []byte) error {
 	if err = errors.Join(err, part.Close()); err != nil {
 		// Delete the partial file, because other data such as the Raft log needs the space.
 		err = errors.Join(err, os.Remove(part.Name()))
-		return fmt.Errorf("%w: %w; free space on the disk of %s", ErrFull, err, s.Machine)
+		return fmt.Errorf("%w: %w; please free space on the disk of %s", ErrFull, err, s.Machine)
 	}
 	return nil
 }

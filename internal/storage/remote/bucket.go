@@ -270,8 +270,7 @@ func explain(err error) error {
 	switch minio.ToErrorResponse(err).Code {
 	case minio.AccessDenied, "InvalidAccessKeyId", "SignatureDoesNotMatch":
 		if role := os.Getenv("AWS_ROLE_ARN"); role != "" {
-			return fmt.Errorf("%s; check the permissions of the role %s, or of the keys that take precedence over it; "+
-				"outside AWS, the role is used only if AWS_ENDPOINT_URL_STS is set", said, role)
+			return fmt.Errorf("%s; check the permissions of the role %s, or of your access keys, which are used instead of the role if they are set. Outside AWS, the role is used only if AWS_ENDPOINT_URL_STS is set", said, role)
 		}
 		return fmt.Errorf("%s; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", said)
 	case minio.NoSuchBucket:

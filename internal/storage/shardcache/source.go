@@ -218,7 +218,7 @@ func (s *Source) hold(name string) (shard blobstore.File, inUse int64, release f
 	defer s.mu.Unlock()
 	size, listed := s.sizes[name]
 	if !listed {
-		return shard, 0, nil, fmt.Errorf("%w: the shard is not in the job's list of shards", blobstore.ErrLost)
+		return shard, 0, nil, fmt.Errorf("%w: the requested shard is not part of the job's prepared dataset", blobstore.ErrLost)
 	}
 	if s.open[name] == 0 {
 		if limit := s.conf.Store.Limit(); s.openBytes+size > limit {

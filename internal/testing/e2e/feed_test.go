@@ -274,7 +274,7 @@ func TestFedBatchesTrainLikeStoredOnes(t *testing.T) {
 func TestBadFedBatchesEndTheJob(t *testing.T) {
 	tier.From(t, tier.CI)
 	for want, bad := range map[string][]byte{
-		"step 6: the loader's batch does not fit the job: it has 11 records": fedjob.Records(0, fedjob.GlobalBatch+1),
+		"step 6: the batch from the data loader does not match the inputs that the job expects: it has 11 records": fedjob.Records(0, fedjob.GlobalBatch+1),
 		"batch for step 6: not a valid safetensors file":                     []byte("text"),
 	} {
 		s := startLoader(t, writeFedJob(t, t.TempDir()), "train", "--workers=2")

@@ -298,7 +298,7 @@ func (u *upgrade) refuses(id, program, oldData string) {
 	u.until("the refusal", func() bool {
 		nodes, _ := u.lockstep("nodes") // there may be an election
 		log, _ := os.ReadFile(filepath.Join(u.dir, id+".log"))
-		return strings.Contains(nodes, "cannot read the cluster's log version") && strings.Contains(string(log), "protocol or log version")
+		return strings.Contains(nodes, "of the Raft log format, which the cluster uses") && strings.Contains(string(log), "protocol or log version")
 	})
 	u.terminate(id) // it has not crashed
 }

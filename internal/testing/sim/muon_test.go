@@ -47,7 +47,7 @@ func TestKillWhileUpdatesAreGathered(t *testing.T) {
 		gatherBroke := func() bool {
 			w1, _ := r.client.NodeLog(r.t.Context(), "w1")
 			w3, _ := r.client.NodeLog(r.t.Context(), "w3")
-			return strings.Contains(w1+w3, "all-gather of the weight updates")
+			return strings.Contains(w1+w3, "weight updates (all-gather)")
 		}
 		for delay := time.Duration(0); !gatherBroke(); delay = (delay + 170*time.Millisecond) % sweep {
 			if r.reaches(r.step()+1, time.Minute); r.over() {

@@ -281,7 +281,7 @@ func TestKeptPhotos(t *testing.T) {
 				fmt.Fprintln(&log, e.GetMessage())
 				return nil
 			}))
-			if strings.Count(log.String(), "decode images again") != 1 {
+			if strings.Count(log.String(), "decode the dataset's images again") != 1 {
 				t.Errorf("the job's log should explain the wait once:\n%s", &log)
 			}
 		})

@@ -89,7 +89,7 @@ func Join(ctx context.Context, r Request) (*Identity, error) {
 		}
 		certs := secure.Certificates(got.Certificate)
 		if len(certs) == 0 || !key.PublicKey.Equal(certs[0].PublicKey) {
-			return nil, errors.New("the coordinator did not send a certificate for this machine's key: install the same build on all machines")
+			return nil, errors.New("the coordinator answered the request to join without a certificate for this machine: install the same build of lockstep on all machines")
 		}
 		record := Record{Name: certs[0].Subject.CommonName, Role: secure.CertifiedRole(certs[0]).String(), TokenID: r.Token.ID}
 		return create(r.Dir, record.with(got.Coordinators, r.Coordinators), key, got.Certificate, got.Authorities)

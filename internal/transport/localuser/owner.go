@@ -67,7 +67,7 @@ func byOwner(l net.Listener, tables fs.FS, owner int, group string) *Listener {
 	if group != "" {
 		served = fmt.Sprintf("the members of the group %s, to which root can add you with `usermod -aG %s USER`", group, group)
 	}
-	message := fmt.Sprintf("the lockstep node at %s serves only %s; otherwise %s", l.Addr(), served, ownCluster)
+	message := fmt.Sprintf("the lockstep node at %s serves only %s. You can also %s", l.Addr(), served, ownCluster)
 
 	check := func(ctx context.Context, conn net.Conn) (net.Conn, bool) {
 		uid, known := Owner(tables, conn.RemoteAddr().String(), conn.LocalAddr().String())

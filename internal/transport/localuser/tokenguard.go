@@ -99,8 +99,7 @@ func (g *tokenGuard) refuse(w http.ResponseWriter, r *http.Request) {
 	if time.Now().Before(g.strictFrom) {
 		code = unavailable
 	}
-	refuse(w, r, code, fmt.Sprintf("the lockstep node at %s serves only the user who started it, whose commands find its token in %s. "+
-		"If that is you, use lockstep 0.12 or newer with the same LOCKSTEP_HOME, and open the web UI with `lockstep ui -c %s`; otherwise %s",
+	refuse(w, r, code, fmt.Sprintf("the lockstep node at %s serves only the user who started it, whose commands find its token in %s. If that is you, use lockstep 0.12 or newer with the same LOCKSTEP_HOME, and open the web UI with `lockstep ui -c %s`. If you are another user, %s",
 		g.address, g.file, g.address, ownCluster))
 }
 

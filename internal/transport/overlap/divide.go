@@ -142,7 +142,7 @@ func (p *Pipeline) gatherStage(ctx context.Context) error {
 	}
 	g.done++
 	if err := p.ring.Gather(ctx, g.slices); err != nil {
-		return p.failed(fmt.Errorf("the all-gather of the weight updates failed: %w", err))
+		return p.failed(fmt.Errorf("the workers could not exchange their weight updates (all-gather): %w", err))
 	}
 	return nil
 }

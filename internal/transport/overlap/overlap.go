@@ -278,7 +278,7 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	if i == exchange {
 		p.interrupted = p.interrupted || p.summedParts > 0
 		if err := p.ring.SumInt32(ctx, p.words); err != nil {
-			return p.failed(fmt.Errorf("the all-reduce in the middle of the step failed: %w", err))
+			return p.failed(fmt.Errorf("the workers could not finish an all-reduce during a training step: %w", err))
 		}
 		return nil
 	}
@@ -294,7 +294,7 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 		err = p.sumGroup(ctx, p.parts[p.summedParts:i+1])
 	}
 	if err != nil {
-		return p.failed(fmt.Errorf("the all-reduce of gradient parts %d to %d of %d failed: %w", p.summedParts+1, i+1, len(p.parts), err))
+		return p.failed(fmt.Errorf("the workers could not sum their gradients (buckets %d to %d of %d): %w", p.summedParts+1, i+1, len(p.parts), err))
 	}
 	p.summedParts = (i + 1) % len(p.parts)
 	return nil

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrProtocol means that the peer sent something that is not valid in the subset of gRPC that this package implements.
-var ErrProtocol = errors.New("the other side violated the gRPC protocol")
+var ErrProtocol = errors.New("the other machine sent invalid gRPC traffic, so it may run another release of lockstep, or a proxy may be altering the connection")
 
 // Protocol constants. All sizes are in bytes.
 const (

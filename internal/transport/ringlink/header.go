@@ -9,7 +9,7 @@ import (
 // ErrFrame means that a neighbour sent something other than the expected segment. The data may be corrupt, may belong
 // to another generation of the ring, or may come from a rank that is out of sync. The ring cannot be used after this
 // error.
-var ErrFrame = errors.New("received an unexpected all-reduce segment")
+var ErrFrame = errors.New("another worker sent all-reduce data that this worker did not expect")
 
 // Kind is the type of the numbers in a segment.
 type Kind uint32
@@ -104,7 +104,7 @@ func Match(got, want Header) error {
 		return nil
 	}
 	mismatch := func(what string, got, want any) error {
-		return fmt.Errorf("%w: it has %s %v, want %v", ErrFrame, what, got, want)
+		return fmt.Errorf("%w: its header has %s %v, but %v was expected", ErrFrame, what, got, want)
 	}
 	switch {
 	case got.Generation != want.Generation:
@@ -112,7 +112,7 @@ func Match(got, want Header) error {
 	case got.Operation != want.Operation:
 		return mismatch("operation", got.Operation, want.Operation)
 	case got.Kind != want.Kind:
-		return mismatch("a sum of", got.Kind, want.Kind)
+		return mismatch("element type", got.Kind, want.Kind)
 	case got.Elements != want.Elements:
 		return mismatch("vector length", got.Elements, want.Elements)
 	case got.Block != want.Block:
@@ -122,5 +122,5 @@ func Match(got, want Header) error {
 	case got.Segment != want.Segment:
 		return mismatch("segment", got.Segment, want.Segment)
 	}
-	return mismatch("payload bytes", got.Bytes, want.Bytes)
+	return mismatch("payload size", got.Bytes, want.Bytes)
 }

@@ -14,15 +14,15 @@ func TestHeaderMismatchIsNamed(t *testing.T) {
 		want   string
 		change func(h *Header)
 	}{
-		{"generation 6, want 7", func(h *Header) { h.Generation = 6 }},
-		{"operation 4, want 3", func(h *Header) { h.Operation = 4 }},
-		{"vector length 99, want 100", func(h *Header) { h.Elements = 99 }},
-		{"a sum of float32, want int32", func(h *Header) { h.Kind = Float32 }},
-		{"a sum of kind 9, want int32", func(h *Header) { h.Kind = 9 }},
-		{"block 0, want 1", func(h *Header) { h.Block = 0 }},
-		{"round 1, want 2", func(h *Header) { h.Round = 1 }},
-		{"segment 6, want 5", func(h *Header) { h.Segment = 6 }},
-		{"payload bytes 4, want 8", func(h *Header) { h.Bytes = 4 }},
+		{"generation 6, but 7 was expected", func(h *Header) { h.Generation = 6 }},
+		{"operation 4, but 3 was expected", func(h *Header) { h.Operation = 4 }},
+		{"vector length 99, but 100 was expected", func(h *Header) { h.Elements = 99 }},
+		{"element type float32, but int32 was expected", func(h *Header) { h.Kind = Float32 }},
+		{"element type kind 9, but int32 was expected", func(h *Header) { h.Kind = 9 }},
+		{"block 0, but 1 was expected", func(h *Header) { h.Block = 0 }},
+		{"round 1, but 2 was expected", func(h *Header) { h.Round = 1 }},
+		{"segment 6, but 5 was expected", func(h *Header) { h.Segment = 6 }},
+		{"payload size 4, but 8 was expected", func(h *Header) { h.Bytes = 4 }},
 	} {
 		h := someHeader
 		c.change(&h)

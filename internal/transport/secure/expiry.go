@@ -101,8 +101,7 @@ func (c Config) Announce(ctx context.Context, warn func(problem string)) {
 func (c Config) problem(now time.Time) string {
 	ends, err := c.ends()
 	if err != nil {
-		return fmt.Sprintf("the certificate's files cannot be used, so this process keeps using the previous ones until it restarts: "+
-			"copy --tls-cert and --tls-key together, and make them readable for this process: %v", err)
+		return fmt.Sprintf("the certificate's files cannot be used, so this process keeps using the previous certificate until it restarts. Check that --tls-cert and --tls-key belong together and that this process can read them: %v", err)
 	}
 	if warning := ExpiryWarning(ends, now); warning != "" {
 		if cert, err := ReadCertificate(c.Cert); err == nil && Renews(cert) {

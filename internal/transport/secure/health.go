@@ -26,7 +26,7 @@ func CheckHealth(ctx context.Context, address, service string, c Config) error {
 	defer conn.Close()
 	answer, err := grpc_health_v1.NewHealthClient(conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{Service: service})
 	if err == nil && answer.Status != grpc_health_v1.HealthCheckResponse_SERVING {
-		err = fmt.Errorf("its health status is %s", answer.Status)
+		err = fmt.Errorf("the node answers, but it is not healthy (its gRPC health status is %s)", answer.Status)
 	}
 	return err
 }

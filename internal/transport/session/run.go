@@ -123,7 +123,7 @@ func (s *Session) attemptWhileBusy(ctx context.Context, address string, open con
 	pause := backoff{first: backoffMax, limit: MaxBusyBackoff}
 	for n := 1; ; n++ {
 		if s.hung() {
-			return false, errors.New("this worker is stalled, so it stays disconnected until its work continues")
+			return false, errors.New("this worker has stopped making progress, so it stays disconnected from the cluster until its work continues")
 		}
 		conn, err := open.take(address, s.Dial)
 		if err != nil {

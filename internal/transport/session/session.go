@@ -111,7 +111,7 @@ func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address st
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	late := time.AfterFunc(timeout, func() {
-		cancel(silenceError{fmt.Errorf("the coordinator did not welcome this worker within %s", timeout)})
+		cancel(silenceError{fmt.Errorf("the coordinator did not answer this worker's request to connect within %s", timeout)})
 	})
 	defer late.Stop()
 
@@ -127,7 +127,7 @@ func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address st
 	}
 	welcome := first.GetWelcome()
 	if welcome == nil {
-		return false, errors.New("the coordinator's first message is not a welcome; it may run another version of lockstep")
+		return false, errors.New("the coordinator sent an unexpected first message; it may run another version of lockstep")
 	}
 	late.Stop()
 	s.opened(welcome, address)
@@ -150,7 +150,9 @@ func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address st
 	}()
 	if s.send(ctx, stream, heartbeat) {
 		// The coordinator ends the stream when it has processed everything.
-		late := time.AfterFunc(s.Timeout, func() { cancel(errors.New("the coordinator did not close the session in time")) })
+		late := time.AfterFunc(s.Timeout, func() {
+			cancel(errors.New("the coordinator did not confirm in time that this worker has disconnected"))
+		})
 		defer late.Stop()
 		return true, <-received
 	}

@@ -193,7 +193,7 @@ func TestSessionNeedsAWelcome(t *testing.T) {
 	go silent.Serve(l)
 	defer silent.Stop()
 	welcomed, err := s.attemptWhileBusy(t.Context(), l.Addr().String(), conns{}, s.Timeout)
-	if welcomed || err == nil || !strings.Contains(err.Error(), "welcome this worker within 50ms") {
+	if welcomed || err == nil || !strings.Contains(err.Error(), "connect within 50ms") {
 		t.Errorf("welcomed %v, error %v; want none and the timeout", welcomed, err)
 	}
 }

@@ -77,7 +77,7 @@ func (d dialer) DialContext(ctx context.Context, _, _ string) (net.Conn, error) 
 // next attempt probes the address again.
 func (e *Endpoint) connect(ctx context.Context, m *pb.Member, direct, indirect func() (net.Conn, error)) (conn net.Conn, err error) {
 	r := e.routeTo(m)
-	problem := errors.New("the worker did not answer at its own address recently")
+	problem := errors.New("a recent attempt to connect to the worker directly got no answer")
 	if !r.identified && time.Now().After(r.silentUntil) {
 		r, problem = e.check(ctx, m)
 	}

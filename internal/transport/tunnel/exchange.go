@@ -79,7 +79,7 @@ func (x *Exchange) Expect(ticket string) (answer <-chan net.Conn, done func()) {
 func (x *Exchange) Answer(s pb.Tunnels_AnswerServer) error {
 	far := x.connect(RequestOf(s.Context()).Ticket)
 	if far == nil {
-		return status.Error(codes.NotFound, "this node is not waiting for a tunnel with this ticket; the request may have timed out")
+		return status.Error(codes.NotFound, "this node no longer expects the connection that the leader is relaying; the request may have timed out")
 	}
 	return x.Serve(s, far)
 }

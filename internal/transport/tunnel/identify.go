@@ -51,7 +51,7 @@ func Identify(ctx context.Context, d secure.Dialer, options []grpc.DialOption, a
 	began := time.Now()
 	raw, err := d.DialContext(connecting, "tcp", address)
 	if err != nil && time.Since(began) >= patience {
-		return fmt.Errorf("no connection to the worker's address within %s", patience)
+		return fmt.Errorf("no connection to the worker's address could be opened within %s", patience)
 	} else if err != nil {
 		return err
 	}

@@ -57,22 +57,22 @@ func Accept(offer string) (*Region, error) {
 	var pid, fd int
 	var secret string
 	if _, err := fmt.Sscanf(strings.ReplaceAll(offer, "/", " "), "%d %d %s", &pid, &fd, &secret); err != nil {
-		return nil, fmt.Errorf("the neighbour's offer of shared memory, %q, is malformed: %w", offer, err)
+		return nil, fmt.Errorf("cannot share memory with another worker on this machine, because its offer %q is malformed: %w", offer, err)
 	}
 	// The offer may come from another machine, in which case its process ID and file descriptor refer to an unrelated
 	// file here. Check the file's name, seals, size and secret before using it.
 	path := fmt.Sprintf("/proc/%d/fd/%d", pid, fd)
 	if name, err := os.Readlink(path); err != nil || !strings.HasPrefix(name, "/memfd:"+memoryName) {
-		return nil, fmt.Errorf("the neighbour offered %s as shared memory, but that is %q: %w", path, name, errors.Join(err, os.ErrNotExist))
+		return nil, fmt.Errorf("cannot share memory with another worker on this machine: it offered %s, but that file is %q and not lockstep's shared memory: %w", path, name, errors.Join(err, os.ErrNotExist))
 	}
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		return nil, fmt.Errorf("cannot open the shared memory that the neighbour offered: %w", err)
+		return nil, fmt.Errorf("cannot open the shared memory of another worker on this machine: %w", err)
 	}
 	defer f.Close()
 	held, err := unix.FcntlInt(f.Fd(), unix.F_GET_SEALS, 0)
 	if info, e := f.Stat(); err != nil || e != nil || held&seals != seals || info.Size() != regionSize {
-		return nil, fmt.Errorf("the shared memory that the neighbour offered, %s, is not sealed or has the wrong size: %w", path, errors.Join(err, e, os.ErrInvalid))
+		return nil, fmt.Errorf("cannot use %s, the shared memory of another worker on this machine, because it has the wrong size or is not sealed against resizing: %w", path, errors.Join(err, e, os.ErrInvalid))
 	}
 	region, err := mapMemory(int(f.Fd()))
 	if err != nil {
@@ -80,7 +80,7 @@ func Accept(offer string) (*Region, error) {
 	}
 	if subtle.ConstantTimeCompare([]byte(hex.EncodeToString(region[:secretSize])), []byte(secret)) != 1 {
 		unmap(region)
-		return nil, fmt.Errorf("the shared memory at %s is not the one that the neighbour offered: its secret differs", path)
+		return nil, fmt.Errorf("cannot share memory with another worker on this machine: %s belongs to a different process than that worker", path)
 	}
 	return newRegion(region), nil
 }

@@ -40,7 +40,7 @@ func newQueue(memory []byte) queue {
 func (q *queue) push(h *Header, slot uint32) (wake bool, err error) {
 	d := &q.descriptors[q.next%QueueLen]
 	if d.full.Load() != 0 {
-		return false, fmt.Errorf("shared memory: more than %d messages are in flight", QueueLen)
+		return false, fmt.Errorf("more than %d messages are waiting in the memory shared with another worker; this is a bug in lockstep", QueueLen)
 	}
 	d.slot, d.header = slot, *h
 	d.full.Store(1)

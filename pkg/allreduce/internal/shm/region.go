@@ -42,7 +42,7 @@ const (
 )
 
 // ErrCorrupt means that the sender wrote an invalid descriptor. The receiver should close the connection.
-var ErrCorrupt = errors.New("invalid descriptor in shared memory")
+var ErrCorrupt = errors.New("another worker on this machine wrote an invalid message into shared memory")
 
 // Header describes a message. Its last four bytes must hold the size of the payload in little-endian order. The caller
 // defines the meaning of the other bytes.

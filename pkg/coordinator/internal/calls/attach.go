@@ -222,8 +222,7 @@ func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelle
 // job than that one, it adds a warning for the user to the Submit operation.
 func warnOfLater(op *cluster.Submit, claimed, newest *cluster.Job) {
 	if claimed != newest && newest.Call.Leased {
-		op.Notes = append(op.Notes, fmt.Sprintf("warning: the same call also started the job %s, which is newer than %s. If you meant to start over with fresh=True, "+
-			"cancel %[2]s or discard its result, and repeat the call", newest.ID, claimed.ID))
+		op.Notes = append(op.Notes, fmt.Sprintf("warning: an identical training call also started the job %s, which is newer than %s. If you meant to start over with fresh=True, cancel %[2]s or discard its result, and repeat the call", newest.ID, claimed.ID))
 	}
 }
 
@@ -233,7 +232,7 @@ func (c *Clients) isLost(ctx context.Context, op *cluster.Submit, j *cluster.Job
 	if _, asked := known[j.ID]; !asked && j.LacksModel() {
 		known[j.ID] = !c.FindModel(ctx, j)
 		if known[j.ID] {
-			op.Notes = append(op.Notes, "warning: an earlier run of the same call finished "+j.ID+", but no running machine has that model, so it is trained again")
+			op.Notes = append(op.Notes, "warning: an identical training call has already finished as job "+j.ID+", but no running machine has that model, so it is trained again")
 		}
 	}
 	return known[j.ID]

@@ -104,10 +104,16 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 	}
 
 	// Validate the request before reading any data.
-	if r.Steps < 1 || r.Steps > batchfile.MaxSteps || r.File.GetSize() < 1 || r.File.GetSize() > 2*batchfile.MaxBytes || len(r.LastSha256) != 2*sha256.Size || len(r.BatchesSha256) > 2*sha256.Size {
-		return status.Errorf(codes.InvalidArgument, "an uploaded shard must contain 1 to %d batches, be at most %s in size, and come with the SHA-256 of its last batch", batchfile.MaxSteps, blobstore.Bytes(2*batchfile.MaxBytes))
+	if r.Steps < 1 || r.Steps > batchfile.MaxSteps {
+		return status.Errorf(codes.InvalidArgument, "the client uploaded %d batches at once, but an upload must contain 1 to %d", r.Steps, batchfile.MaxSteps)
 	}
-	unwanted := status.Errorf(codes.Aborted, "job %s is not expecting the batch of step %d now; poll again to learn which step it needs", j.ID, r.FirstStep)
+	if r.File.GetSize() < 1 || r.File.GetSize() > 2*batchfile.MaxBytes {
+		return status.Errorf(codes.InvalidArgument, "the client's upload of batches has %d bytes, but its size must be between 1 byte and %s", r.File.GetSize(), blobstore.Bytes(2*batchfile.MaxBytes))
+	}
+	if len(r.LastSha256) != 2*sha256.Size || len(r.BatchesSha256) > 2*sha256.Size {
+		return status.Error(codes.InvalidArgument, "the client's upload of batches has an invalid checksum: last_sha256 and batches_sha256 must be SHA-256 hashes in hex")
+	}
+	unwanted := status.Errorf(codes.Aborted, "job %s is not expecting the batch of step %d now; the client must poll the job again to learn which batch it needs", j.ID, r.FirstStep)
 	if err := c.checkLease(j, r.Lease); err != nil {
 		return err
 	}
@@ -140,7 +146,7 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 	case full: // A full store does not fail the job. The job waits, and reports the full store as the reason.
 		// Slow down the client's retries. The response is the same even if the sleep is interrupted.
 		_ = ctxtime.Sleep(ctx, feedPoll)
-		return status.Errorf(codes.Aborted, "%s; poll again", status.Convert(err).Message())
+		return status.Errorf(codes.Aborted, "%s; the client must poll the job again to learn which batch it needs", status.Convert(err).Message())
 	// Either the job no longer needs these batches, or another client has taken the job over. The client finds out
 	// which with its next poll.
 	case errors.Is(err, cluster.ErrStale), errors.Is(err, cluster.ErrReplaced):

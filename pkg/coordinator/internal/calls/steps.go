@@ -20,8 +20,11 @@ const (
 // nil.
 func CheckStepCallbacks(c *pb.StepCallbacks) error {
 	every := slices.Concat(c.GetEvery(), c.GetScaled())
-	if len(every) > maxIntervals || slices.ContainsFunc(every, func(n int64) bool { return n < 1 }) {
-		return status.Errorf(codes.InvalidArgument, "step_callbacks may have at most %d intervals, and each must be at least 1 step", maxIntervals)
+	if len(every) > maxIntervals {
+		return status.Errorf(codes.InvalidArgument, "step_callbacks has %d intervals, but at most %d are allowed", len(every), maxIntervals)
+	}
+	if slices.ContainsFunc(every, func(n int64) bool { return n < 1 }) {
+		return status.Errorf(codes.InvalidArgument, "step_callbacks has an interval of %d steps, but each must be at least 1 step", slices.Min(every))
 	}
 	if c.GetOffset() < 0 || c.GetOffset() > maxOffset {
 		return status.Errorf(codes.InvalidArgument, "step_callbacks.offset is %d, which is out of range: it must be the number of steps that were trained before this job", c.GetOffset())

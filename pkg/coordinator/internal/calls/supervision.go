@@ -64,7 +64,7 @@ func (s *supervision) logFailure(id string, err error) {
 	defer s.mu.Unlock()
 	if time.Since(s.logged) >= supervisionTimeout {
 		s.logged = time.Now()
-		s.log.Warn("cannot reach the job's first worker on behalf of a callback; if this continues, check that the coordinator can connect to that worker's port", zap.String("job", id), zap.Error(err))
+		s.log.Warn("cannot reach the job's first worker to deliver a callback's request; if this continues, check that the coordinator can connect to that worker's port", zap.String("job", id), zap.Error(err))
 	}
 }
 

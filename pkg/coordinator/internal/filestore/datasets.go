@@ -159,7 +159,7 @@ func (s *Store) checkOwner(ctx context.Context, r *pb.RemoveDataRequest) error {
 func unknownData(state *cluster.State, name string, version int) string {
 	ref := cluster.DataRef(name, version)
 	if slices.ContainsFunc(state.Recovery().Lost, func(t cluster.JobTrace) bool { return t.ID == ref }) {
-		return fmt.Sprintf("%s was lost when the cluster went back to an earlier state: restore a later backup, or add its files with `lockstep data add %s PATH` and use the new version in the job", ref, name)
+		return fmt.Sprintf("the dataset %s was lost when the cluster was reset to an earlier state, for example by a restore. Restore a later backup, or add its files with `lockstep data add %s PATH` and use the new version in the job", ref, name)
 	}
 
 	text := absentData(state, name, version)

@@ -44,7 +44,7 @@ func (s *Store) copiedFrom(ctx context.Context, d *cluster.DataSet, sent map[blo
 		list, err := s.Blobs.FetchList(ctx, v.Root, s.sources(nil), 0)
 		if err == nil {
 			if slices.ContainsFunc(list.Files, func(e blobstore.Entry) bool { return sent[e.File] }) {
-				return fmt.Sprintf("the job has a file of the dataset %s, so only workers with --label %s may run it", d.Name, d.Labels)
+				return fmt.Sprintf("the job uses a file of the restricted dataset %s, so only workers with --label %s may run it", d.Name, d.Labels)
 			}
 			continue
 		}

@@ -88,7 +88,7 @@ func (s *Store) MakeRoomForShards(ctx context.Context, id string, shardBytes fun
 	// The cache of prepared datasets evicts its own old files, so their space need not be freed here.
 	s.freeRoom(need - s.preparedRoom())
 	if err := s.Blobs.FreeDisk(need); err != nil {
-		s.log.Warn("cannot evict unused files", zap.Error(err))
+		s.log.Warn("cannot delete unused files to free disk space", zap.Error(err))
 	}
 	return release
 }

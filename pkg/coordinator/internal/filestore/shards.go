@@ -82,7 +82,7 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 		return nil, s.conf.Status(ctx.Err())
 	}
 	// Continue without stored shards. The workers then build them from the data files.
-	s.log.Warn("cannot store the shards of a job", zap.String("name", op.Name), zap.Error(err))
+	s.log.Warn("cannot store the prepared dataset (shards) of a job", zap.String("name", op.Name), zap.Error(err))
 	why := status.Convert(err).Message()
 	if errors.Is(err, fs.ErrNotExist) {
 		why = "the cache of prepared datasets of coordinator " + s.conf.ID + " is full or cannot be written"

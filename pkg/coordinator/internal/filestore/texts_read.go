@@ -13,7 +13,7 @@ import (
 
 // ErrTextLost means that every coordinator has responded, and none of them has an intact copy of a job file or
 // manifest. Retrying will not help.
-var ErrTextLost = errors.New("no coordinator has an intact copy; to bring it back, run `lockstep cluster restore` or submit the same job again")
+var ErrTextLost = errors.New("no coordinator has an intact copy; to get the file back, run `lockstep cluster restore` or submit the same job again")
 
 // Text returns the content of a job file, manifest or similar field. If the blob reference is zero, the argument inline
 // already holds the content. Otherwise the content is read from the blob store. If this node lacks the file, Text reads

@@ -140,7 +140,7 @@ func (d *data) trim() {
 
 	d.trimmed = time.Now()
 	if err := d.Blobs.Trim(blobstore.DefaultLimit, d.trimmed); err != nil {
-		d.log.Warn("cannot evict unused files", zap.Error(err))
+		d.log.Warn("cannot delete unused files to free disk space", zap.Error(err))
 	}
 }
 

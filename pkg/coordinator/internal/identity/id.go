@@ -78,8 +78,7 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 		}
 	}
 	if !s.ids().Admit(secure.ClusterOf(cert)) {
-		return status.Errorf(codes.Unavailable, oldtext.OtherCluster+"this is cluster %s, which %s has not joined; if it replaces a lost cluster, try again after the restore; "+
-			"otherwise run `lockstep leave`, and join with a token", s.ClusterID(), cert.Subject.CommonName)
+		return status.Errorf(codes.Unavailable, oldtext.OtherCluster+"the coordinator belongs to cluster %s, but %s has joined a different cluster. If this cluster replaces one that was lost, try again after its backup has been restored. Otherwise run `lockstep leave`, and join with a token", s.ClusterID(), cert.Subject.CommonName)
 	}
 	return s.checkRevoked(cert)
 }
@@ -130,7 +129,6 @@ func (s *Service) Claimed(by string) {
 }
 
 func (s *Service) reinstalled(by string) error {
-	return fmt.Errorf("the cluster at %s already has a coordinator at this address, %s, but that coordinator's data are not in %s. Remove it from that cluster with `lockstep cluster remove`, "+
-		"and start this one with --join %[1]s (as a daemon, with --join, --peers and an empty --data-dir). To start a new cluster instead, stop the old cluster's coordinators",
+	return fmt.Errorf("the cluster at %s lists this address as its coordinator %s, but %s does not contain that coordinator's data. To rejoin, remove the coordinator with `lockstep cluster remove`, and start this one with --join %[1]s (as a daemon, with --join, --peers and an empty --data-dir). To start a new cluster instead, stop the old cluster's coordinators",
 		by, s.conf.Advertise, s.conf.DataDir)
 }

@@ -119,7 +119,7 @@ func (s *Service) Run(ctx context.Context) error {
 	for saved := s.saved; ; {
 		changed := s.conf.Changed()
 		if err := s.conf.Revoked.Add(s.revocations()); err != nil {
-			s.log.Warn("could not save the revoked certificates", zap.Error(err))
+			s.log.Warn("could not save the list of revoked certificates", zap.Error(err))
 		}
 		if ids := s.ids(); !slices.Equal(ids, saved) && s.conf.Saved.Set([]byte(idsKey), []byte(strings.Join(ids, " "))) == nil {
 			saved = ids

@@ -51,7 +51,7 @@ func (s *tokens) check(r *pb.CreateTokenRequest) error {
 	_, noRole := secure.RoleNamed(r.Role)
 	switch worker := r.Role == secure.Worker.String(); {
 	case !join.ValidID(r.Id) || err != nil || len(hash) != sha256.Size:
-		return status.Error(codes.InvalidArgument, "a token needs an id of 8 characters in lower-case base32, and the SHA-256 of its secret in hex")
+		return status.Error(codes.InvalidArgument, "the request to create a token has an invalid id or hash: the id must be 8 characters of lower-case base32, and the hash must be a SHA-256 in hex")
 	case r.ValidSeconds < 1 || r.ValidSeconds > int64(maxTokenLifetime/time.Second):
 		return status.Error(codes.InvalidArgument, "a token's lifetime must be between one second and ten years")
 	case worker && r.User != "":
@@ -61,7 +61,7 @@ func (s *tokens) check(r *pb.CreateTokenRequest) error {
 	case noRole != nil:
 		return status.Error(codes.InvalidArgument, noRole.Error())
 	case !join.ValidName(r.User):
-		return status.Errorf(codes.InvalidArgument, "a token with the role %s needs a user name of at most %d characters, with only letters, digits and . _ @ -", r.Role, join.MaxName)
+		return status.Errorf(codes.InvalidArgument, "the user name is missing or not valid: a token with the role %s needs a user name of at most %d characters, with only letters, digits and . _ @ -", r.Role, join.MaxName)
 	}
 	owner := s.machineNames()[strings.ToLower(r.User)]
 	if strings.EqualFold(r.User, PageUser) {

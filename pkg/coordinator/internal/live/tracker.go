@@ -264,7 +264,7 @@ func (t *Tracker) Due(j *cluster.Job, now time.Time) cluster.Op {
 	if now.Sub(p.reported) >= limit && len(j.Blames) == 0 && t.Workers.Settled() {
 		p.reported = now
 		return &cluster.Broken{Job: j.ID, Generation: j.Generation, Blame: cluster.Blame{
-			Error: fmt.Sprintf("no progress reported for %s", limit),
+			Error: fmt.Sprintf("the job has reported no progress for %s", limit),
 		}}
 	}
 	return nil

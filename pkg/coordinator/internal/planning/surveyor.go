@@ -51,8 +51,7 @@ func (s *Surveyor) Survey(ctx context.Context, r *pb.SurveyRequest) (*survey.Clu
 		if required != "" {
 			required = " with the labels " + required
 		}
-		return nil, status.Errorf(codes.FailedPrecondition, "the cluster has no worker%.200s that this job may use: "+
-			"see `lockstep workers` and `lockstep cluster limit`, or plan for a number of machines", required)
+		return nil, status.Errorf(codes.FailedPrecondition, "the cluster has no worker%.200s that this job may use: check `lockstep workers` and `lockstep cluster limit`, or give the number of machines to plan for", required)
 	}
 	if r.Probe {
 		s.probes.refresh(ctx, usable, s.measureLink)

@@ -13,7 +13,7 @@ import (
 // log has caught up with the group.
 const newLogKey = "new log"
 
-var errAbstains = errors.New("a coordinator with a new --data-dir does not vote until a leader has sent it the Raft log: start the other coordinators")
+var errAbstains = errors.New("this coordinator has a new --data-dir, so it cannot vote in elections until a leader has sent it the cluster's state: start the other coordinators")
 
 // ballot keeps a node with a newly created log from voting unsafely. Such a node may have lost its disk, including
 // entries that it had acknowledged. Together with a lagging member, it could elect a leader that lacks these committed

@@ -62,7 +62,7 @@ func refusal(answer byte) error {
 	case raftCallee:
 		return errors.New("the expected coordinator no longer has this address: start it at its new address")
 	case raftCopy:
-		return errors.New("a coordinator of that name still runs at another address: stop the one with the older copy of the data")
+		return errors.New("two coordinators with the same name are running at different addresses: stop the one that has the older copy of the data")
 	case raftForgotten:
 		return errForgotten
 	case raftRemoved:

@@ -159,7 +159,7 @@ func (j *journal) setLocked(bucket []byte, p pair) error {
 		}
 		j.entries[index], j.first, j.last = p.value, min(j.first, index), max(j.last, index)
 	default:
-		return fmt.Errorf("the Raft journal cannot store a key of %d bytes in the bucket %.20q", len(p.key), bucket)
+		return fmt.Errorf("the Raft journal cannot store a key of %d bytes in the bucket %.20q; this is a bug in lockstep", len(p.key), bucket)
 	}
 	return nil
 }

@@ -109,7 +109,7 @@ func openLocked(dir string, lock io.Closer, noSync bool, fill func(*logStore) er
 	if errors.Is(err, bbolterrors.ErrTimeout) {
 		return nil, inUse(dir, "it runs an earlier release of lockstep")
 	} else if err != nil {
-		return nil, fmt.Errorf("open %s: %w", path, err)
+		return nil, fmt.Errorf("cannot open %s: %w", path, err)
 	}
 	return &logStore{dir: dir, db: db, lock: lock, lease: lease, quit: make(chan struct{})}, nil
 }

@@ -149,7 +149,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 func (s *logStore) checkContiguous(base uint64) error {
 	return s.db.scan(func(index uint64, _ []byte) error {
 		if index > base+1 {
-			return fmt.Errorf("log entry %d is missing", base+1)
+			return fmt.Errorf("entry %d of the Raft log is missing", base+1)
 		}
 		base = max(base, index)
 		return nil
@@ -244,11 +244,11 @@ func encodeLog(l *raft.Log) []byte {
 
 func decodeLog(index uint64, b []byte, out *raft.Log) error {
 	if len(b) < 22 || b[0] != logVersion {
-		return fmt.Errorf("log entry %d is damaged or has another format version", index)
+		return fmt.Errorf("entry %d of the Raft log is damaged or has another format version", index)
 	}
 	n := binary.BigEndian.Uint32(b[18:])
 	if n > math.MaxInt32 || int(n) > len(b)-22 {
-		return fmt.Errorf("log entry %d is damaged", index)
+		return fmt.Errorf("entry %d of the Raft log is damaged", index)
 	}
 	*out = raft.Log{Index: index, Type: raft.LogType(b[1]), Term: binary.BigEndian.Uint64(b[2:])}
 	if at := int64(binary.BigEndian.Uint64(b[10:])); at != 0 {

@@ -128,7 +128,7 @@ func (n *Node) adaptTimeout() {
 
 	now.HeartbeatTimeout, now.ElectionTimeout = want, campaignFactor*want
 	if err := n.ReloadConfig(now); err != nil {
-		n.log.Warn("could not change the election timeout", zap.Error(err))
+		n.log.Warn("could not adjust the timeout for electing a new leader", zap.Error(err))
 	} else if was == configured {
 		n.warnOfDisk(want)
 	}

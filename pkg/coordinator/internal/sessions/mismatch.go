@@ -24,8 +24,7 @@ func (srv *Server) clearBlameInMixedRing(j *cluster.Job, op *cluster.Mismatch) {
 
 	srv.Log.Warn("workers that run different releases computed different results", zap.String("job", j.ID), zap.String("report", op.Error))
 	op.Outvoted = false
-	op.Error = convert.Truncate(fmt.Sprintf("workers of the releases %s computed different results; that may be a bug in lockstep, so no machine is blamed: "+
-		"install one release on all workers, then resume the job", strings.Join(releases, " and ")))
+	op.Error = convert.Truncate(fmt.Sprintf("workers that run the releases %s computed different results. That may be a bug in lockstep rather than a faulty machine. Install one release on all workers, then resume the job", strings.Join(releases, " and ")))
 }
 
 // releases returns the distinct lockstep releases that the members of j and the given extra workers run, in ascending

@@ -80,13 +80,13 @@ func (srv *Server) awaitHello(hellos <-chan *pb.Hello, recvErr <-chan error) (*p
 	select {
 	case hello := <-hellos:
 		if hello.WorkerId == "" || hello.Address == "" || hello.Incarnation == "" {
-			return nil, status.Error(codes.InvalidArgument, "the worker's Hello message must contain worker_id, address and incarnation")
+			return nil, status.Error(codes.InvalidArgument, "the worker did not identify itself: its Hello message lacks worker_id, address or incarnation. Check that it runs the same release as the coordinator")
 		}
 		return hello, nil
 	case err := <-recvErr:
 		return nil, err
 	case <-late.C:
-		return nil, status.Errorf(codes.DeadlineExceeded, "the worker did not send its Hello message within %s", helloTimeout)
+		return nil, status.Errorf(codes.DeadlineExceeded, "the worker connected, but did not identify itself within %s", helloTimeout)
 	case <-srv.ctx.Done():
 		return nil, srv.NotLeader(codes.FailedPrecondition, "the cluster's leader changed, so the worker must reconnect")
 	}
@@ -131,7 +131,7 @@ func (srv *Server) receive(stream pb.Sessions_ConnectServer, hellos chan<- *pb.H
 		return err
 	}
 	if first.GetHello() == nil {
-		return status.Error(codes.InvalidArgument, "a worker's first message must be Hello")
+		return status.Error(codes.InvalidArgument, "the worker did not begin its connection with a Hello message; check that it runs the same release as the coordinator")
 	}
 	hellos <- first.GetHello()
 	var s *session

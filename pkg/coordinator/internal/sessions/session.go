@@ -20,7 +20,7 @@ import (
 const queueLength = 256
 
 // errSuperseded is the reason for ending a session when the same worker opens a new session.
-var errSuperseded = errors.New("the worker opened another session")
+var errSuperseded = errors.New("the worker has reconnected, so its previous connection was closed")
 
 // session is the leader's record of one worker. Its states are:
 //
@@ -154,6 +154,6 @@ func (s *session) sendLocked(m *pb.ConnectResponse) {
 	select {
 	case s.out <- m:
 	default:
-		s.leaveLocked(time.Now(), errors.New("the worker reads the leader's messages too slowly, so its queue is full"))
+		s.leaveLocked(time.Now(), errors.New("the worker was disconnected, because it reads the leader's messages too slowly"))
 	}
 }

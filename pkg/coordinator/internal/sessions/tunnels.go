@@ -26,7 +26,7 @@ func (t *Table) Relay(ctx context.Context, r tunnel.Request, serve func(net.Conn
 	caller := t.sessions[r.Caller]
 	if caller == nil || !caller.connected || caller.hello.Incarnation != r.Incarnation {
 		t.mu.Unlock()
-		return status.Errorf(codes.PermissionDenied, "the leader cannot relay for worker %q, because that worker is not connected to it", r.Caller)
+		return status.Errorf(codes.PermissionDenied, "the leader cannot relay a connection for worker %q, because that worker is not connected to the leader", r.Caller)
 	}
 	from := &pb.Member{WorkerId: r.Caller, Address: caller.hello.Address, Origin: caller.reach.origin()}
 	t.mu.Unlock()
@@ -40,7 +40,7 @@ func (t *Table) Relay(ctx context.Context, r tunnel.Request, serve func(net.Conn
 	}
 	defer conn.Close()
 	if !t.mayRelay(caller, callee) {
-		return status.Errorf(codes.FailedPrecondition, "the leader reaches both %s and %s on one network, so it does not relay between them; they must be able to connect to each other directly", r.Caller, r.Callee)
+		return status.Errorf(codes.FailedPrecondition, "the leader does not relay traffic between the workers %s and %s, because they are on the same network; check that they can connect to each other directly", r.Caller, r.Callee)
 	}
 	return serve(conn)
 }
@@ -87,7 +87,7 @@ func (t *Table) callBack(ctx context.Context, worker string, c *pb.Callback) (ne
 	case <-s.ctx.Done():
 		return nil, nil, status.Errorf(codes.Unavailable, "worker %s has disconnected from the leader", worker)
 	case <-time.After(tunnel.AnswerTimeout):
-		return nil, nil, status.Errorf(codes.Unavailable, "worker %s did not open the requested tunnel within %s", worker, tunnel.AnswerTimeout)
+		return nil, nil, status.Errorf(codes.Unavailable, "worker %s did not answer the leader's request for a relayed connection within %s", worker, tunnel.AnswerTimeout)
 	case <-ctx.Done():
 		return nil, nil, status.FromContextError(ctx.Err()).Err()
 	}

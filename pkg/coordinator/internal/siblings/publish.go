@@ -42,7 +42,7 @@ func (p *Publisher) Publish() error {
 		err = atomicfile.WritePrivate(filepath.Join(p.DataDir, jobsFile), snapshot)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot save the list of jobs from which later launches continue: %w", err)
+		return fmt.Errorf("cannot save the list of this run's jobs, which a later run needs to continue them: %w", err)
 	}
 	p.written = summary
 	return nil

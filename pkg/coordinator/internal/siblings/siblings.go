@@ -148,7 +148,7 @@ func (f *Finder) tryAdopt(ctx context.Context, op *cluster.Submit, paused, mayRe
 		case mayRetry && (errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESTALE)):
 			return nil, errVanished
 		}
-		notes = append(notes, fmt.Sprintf("warning: %s in %s is the same job, but cannot be continued: %v", j.ID, j.DataDir, err))
+		notes = append(notes, fmt.Sprintf("warning: the earlier job %s in %s is identical to this one, but training cannot continue from it: %v", j.ID, j.DataDir, err))
 	}
 	return notes, ctx.Err()
 }

@@ -157,7 +157,7 @@ func TestRunningSiblingReplacesItsCheckpointDuringTheCopy(t *testing.T) {
 	if err := finderOf(map[string]error{"step 20": os.ErrNotExist}, nil, running).Adopt(t.Context(), op, false); err != nil {
 		t.Fatal(err)
 	}
-	if len(op.Notes) != 1 || !strings.Contains(op.Notes[0], "cannot be continued") {
+	if len(op.Notes) != 1 || !strings.Contains(op.Notes[0], "cannot continue from it") {
 		t.Errorf("want one warning, got %q", op.Notes)
 	}
 }

@@ -43,7 +43,7 @@ func (s *Service) accepted(ctx context.Context, op *cluster.Submit, id string, a
 		s.Audit(ctx, id, "attached to")
 	}
 	if attached && !j.Phase.Ended() && (j.MinWorkers != op.MinWorkers || j.MaxWorkers != op.MaxWorkers || j.PreferWorkers != op.PreferWorkers) {
-		answer.Notes = append(answer.Notes, fmt.Sprintf("warning: %s keeps its earlier numbers of workers, %d to %d, because %v; repeat the call after the upgrade",
+		answer.Notes = append(answer.Notes, fmt.Sprintf("warning: job %s keeps its earlier range of %d to %d workers, because %v; submit it again after the upgrade to change the range",
 			id, j.MinWorkers, j.MaxWorkers, cluster.ErrLogVersion))
 	}
 

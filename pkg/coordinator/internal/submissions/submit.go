@@ -68,8 +68,7 @@ func (s *Service) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.S
 	}
 	// Without a lease, the cluster keeps no optimizer state, so such a client can get it only in its callbacks.
 	if r.WithOptimizer && !r.WantsLease && !r.Supervised {
-		return nil, status.Errorf(codes.FailedPrecondition, "the request asks for the optimizer's state without a lease, as clients of release 0.8 and older do. "+
-			"Upgrade the client to lockstep %s, or set wants_lease in your own program", buildinfo.Number)
+		return nil, status.Errorf(codes.FailedPrecondition, "this client is too old to fetch the optimizer's state (release 0.8 or older). Upgrade the client to lockstep %s. If you wrote the client yourself, set wants_lease in the request", buildinfo.Number)
 	}
 	defer func() { s.noteRefusal(ctx, r, err) }()
 

@@ -16,7 +16,7 @@ import (
 const Lease = 250 * time.Millisecond
 
 // ErrBusy means that no slot became free in time: the caller should refuse the work.
-var ErrBusy = errors.New("too many other requests are waiting")
+var ErrBusy = errors.New("the coordinator is busy: too many other requests are waiting")
 
 // Throttle is a semaphore with a fixed number of slots, which it grants in order of arrival.
 type Throttle struct {

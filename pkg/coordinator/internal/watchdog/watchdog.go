@@ -39,7 +39,7 @@ const (
 )
 
 // ErrStalled means that one of the coordinator's loops is stuck. The caller should try another coordinator.
-var ErrStalled = errors.New("its scheduling loop stands still")
+var ErrStalled = errors.New("its scheduling loop is stuck")
 
 // Watchdog monitors the two loops that scheduling depends on. Only one goroutine may call Check.
 type Watchdog struct {

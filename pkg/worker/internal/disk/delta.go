@@ -43,7 +43,7 @@ func (d *Disk) split(job string, sources delta.Sources, model blobstore.File, te
 		s.delta = blobstore.File{SHA256: s.sum.SHA256, Size: s.sum.Size}
 	}
 	if err != nil {
-		d.conf.Log.Warn("could not separate the model from its base model, so it is stored whole", zap.String("job", job), zap.Error(err))
+		d.conf.Log.Warn("could not store the model as a difference from its base model, so it is stored whole and takes more disk space", zap.String("job", job), zap.Error(err))
 	}
 	if err != nil || s.Parts == nil {
 		return nil

@@ -100,7 +100,7 @@ func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, firstLanes map[
 	var explained sync.Once
 	remake := func(ctx context.Context, name string) error {
 		explained.Do(func() {
-			d.conf.Outbox.Note(session.Note(a.JobId, "this worker waits for a coordinator to decode images again, because no worker could send their shards"))
+			d.conf.Outbox.Note(session.Note(a.JobId, "this worker waits for a coordinator to decode the dataset's images again, because no worker could send the decoded images"))
 		})
 		return d.coordinators.remake(ctx, a.JobId, name)
 	}

@@ -30,7 +30,7 @@ func (d *Disk) spoolTo(file io.ReadWriteSeeker, from io.Reader, use func(io.Read
 	_, err := checkpoint.Verify(bufio.NewReaderSize(io.TeeReader(from, out), 1<<20))
 	content := io.Reader(file)
 	if out.err != nil {
-		d.conf.Log.Warn("could not write an incoming state to the disk; fetching it straight into memory", zap.Error(out.err))
+		d.conf.Log.Warn("could not buffer the training state from another worker on disk, so it is fetched straight into memory", zap.Error(out.err))
 		content = io.MultiReader(file, &out.unwritten, from)
 	} else if err != nil {
 		return err
