@@ -77,7 +77,7 @@ def test_index() -> None:
     assert rows(frame) == [["y"], ["1"]]
     assert rows(frame.rename_axis("shop")) == [["shop", "y"], ["7", "1"]]
     assert rows(frame.set_axis(pd.to_datetime(["2024-01-31"]))) == [["index", "y"], ["2024-01-31", "1"]]
-    with pytest.raises(lockstep.InvalidJob, match="name of its own"):
+    with pytest.raises(lockstep.InvalidJob, match="duplicate or multi-level column names"):
         rows(pd.concat([frame, frame], axis=1))
 
 

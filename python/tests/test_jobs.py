@@ -163,7 +163,7 @@ def test_cancel_resume_and_deadline(client: lockstep.Client) -> None:
     with pytest.raises(lockstep.DeadlineExceeded, match="timeout of 0.2 s"):
         job.wait(timeout=0.2)
     Path("model.safetensors").write_text("earlier")
-    with pytest.raises(lockstep.FailedPrecondition, match="once it has succeeded"):
+    with pytest.raises(lockstep.FailedPrecondition, match="is no longer finished"):
         job.download("model.safetensors")
     assert [(file.name, file.read_text()) for file in Path().iterdir()] == [("model.safetensors", "earlier")]
     assert job.cancel().state == "cancelled"
@@ -175,7 +175,7 @@ def test_cancel_resume_and_deadline(client: lockstep.Client) -> None:
 
 def test_unfinished_model(client: lockstep.Client) -> None:
     job = client.submit(job_for(houses(50), epochs=1_000_000))
-    with pytest.raises(lockstep.FailedPrecondition, match="once it has succeeded"):
+    with pytest.raises(lockstep.FailedPrecondition, match="is no longer finished"):
         job.download("final.safetensors")
     deadline = time.monotonic() + TIMEOUT
     while not any("checkpoint" in event.message for event in job.logs()) and time.monotonic() < deadline:
@@ -207,7 +207,7 @@ def test_warnings(client: lockstep.Client) -> None:
         (job_for("s3://bucket/train.csv"), "use `lockstep submit`"),
         (job_for(houses(20).drop(columns="price")), "price"),
         (job_for(houses(0)), "train"),
-        (job_for({1, 2}), "data.train: a job cannot hold a set"),
+        (job_for({1, 2}), "data.train: a value of type set"),
         ({"name": "x", "data": houses(20)}, "DataFrame is allowed only as data.train"),
     ],
 )
@@ -266,7 +266,7 @@ def test_model_from_the_hub(client: lockstep.Client, monkeypatch: pytest.MonkeyP
     pd.DataFrame({"text": ["good good", "bad"] * 20, "label": ["yes", "no"] * 20}).to_csv("train.csv", index=False)
     data = {"format": "csv", "train": "train.csv", "target": "label", "columns": {"text": "text", "label": "category"}}
     spec = {"name": "tiny", "model": "hf://acme/tiny", "data": data, "epochs": 1}
-    with pytest.raises(lockstep.InvalidJob, match="the cache lacks modules.json"):
+    with pytest.raises(lockstep.InvalidJob, match="lacks modules.json"):
         client.submit(spec)
     (cache / "snapshots" / commit / ".gitattributes").touch()  # as after a download of the whole repository
     status = client.submit(spec).wait(timeout=TIMEOUT)

@@ -24,7 +24,7 @@ def test_save_keeps_the_base(tmp_path: Path) -> None:
     header = json.dumps({"__metadata__": {"lockstep.base": json.dumps(manifest)}}).encode()
     (small := tmp_path / "small.safetensors").write_bytes(len(header).to_bytes(8, "little") + header)
     model = lockstep.Model(small)
-    with pytest.raises(lockstep.Error, match="is the base of the model"):
+    with pytest.raises(lockstep.Error, match="is the base model"):
         model.save(base)
     assert base.read_bytes() == b"base"
     assert model.save(other).read_bytes() == model.save(small).read_bytes()

@@ -32,8 +32,9 @@ def stored_durations(frame: Any, metadata: Mapping[str, str], overrides: Mapping
         else:
             frame = frame.with_columns(column.to_physical())
         warn(
-            f"column {name!r}: its durations are read in {column.dt.unit if pandas else column.dtype.time_unit}, as release 0.3 did; "
-            "that must be the unit of the training data. If you train the model again, it converts durations to seconds itself"
+            f"column {name!r}: its durations are converted to numbers in the unit "
+            f"{column.dt.unit if pandas else column.dtype.time_unit}, as release 0.3 did. Make sure that the training data used "
+            "the same unit. If you train the model again, durations are always converted to seconds"
         )
     return frame
 

@@ -104,6 +104,9 @@ def _check_complete(repo: str, folder: Path) -> None:
     try:
         hf_hub_download(repo, "modules.json", revision=commit)
     except errors.LocalEntryNotFoundError:
-        raise OSError(f"the cache lacks modules.json, which the model may have; connect to the hub, or give the folder {folder} as the model") from None
+        raise OSError(
+            "the cached copy of the model may be incomplete, because it lacks modules.json; connect to the Hugging Face Hub, or "
+            f"give the folder {folder} as the model to use it as it is"
+        ) from None
     except errors.EntryNotFoundError:
         pass

@@ -98,7 +98,10 @@ def write_csv(frame: Any, path: Path) -> list[str]:
 
 def _write_pandas(frame: Any, path: Path) -> list[str]:
     if frame.columns.nlevels > 1 or not frame.columns.is_unique:
-        raise InvalidJob("each column of a DataFrame needs one name of its own; flatten or rename the columns")
+        raise InvalidJob(
+            "the DataFrame has duplicate or multi-level column names; flatten or rename the columns, so that each has a unique "
+            "name"
+        )
     if frame.columns.dtype.kind in "iuf":  # the header would pass for a row
         raise InvalidJob("the columns of a DataFrame need names, not numbers; `frame.add_prefix('c')` turns the numbers into names")
     named = [name for name in frame.index.names if name is not None and name not in frame.columns]

@@ -134,7 +134,10 @@ def _png(array: Any) -> bytes:
     elif pixels.dtype.kind == "i" and pixels.min() >= 0 and pixels.max() <= 255:
         pixels = pixels.astype("uint8")
     if pixels.dtype.name not in ("uint8", "uint16"):
-        raise ValueError(f"records: an image has {array.dtype} from {array.min()} to {array.max()}; expected integers from 0 to 255, uint16, or floats from 0 to 1")
+        raise ValueError(
+            f"records: an image has {array.dtype} pixel values from {array.min()} to {array.max()}; expected integers from 0 to "
+            "255, uint16, or floats from 0 to 1"
+        )
 
     height, width, channels = pixels.shape
     header = struct.pack(">IIBBBBB", width, height, 8 * pixels.itemsize, _PNG_COLORS[channels], 0, 0, 0)

@@ -143,7 +143,8 @@ class Job:
                 ).job.weights_sha256
             if not want:
                 raise FailedPrecondition(
-                    f"the cluster went back to a state from before the end of {self.id}, as after a restore; download its model once it has succeeded again"
+                    f"{self.id} is no longer finished, because the cluster went back to an earlier state, as it does when a "
+                    "backup is restored; download the model once the job has succeeded again"
                 )
             if got != want:
                 raise Error(f"the model of {self.id} arrived damaged, with sha256 {got} instead of {want}; download it again")

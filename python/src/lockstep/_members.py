@@ -25,7 +25,7 @@ def with_members(frame: Any, metadata: Mapping[str, str], keep: Sequence[str]) -
         if all(value is _ABSENT for value in values):
             if path not in inputs:
                 continue
-            warn(f"no record has the member {path!r}, so that column is treated as missing values")
+            warn(f"no record has the nested field {path!r}, so that column is treated as missing values")
         added[path] = [None if value is _ABSENT else value for value in values]
     if not added:
         return frame

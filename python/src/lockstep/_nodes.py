@@ -35,7 +35,8 @@ def nodes_of(answer: jobs_pb2.NodesResponse) -> list[Node]:
         for c in answer.coordinators
     ]
     for w in answer.workers:
-        trouble = "it has computed wrongly, and gets no jobs until it restarts" if w.faulty else "it is drained" if w.drained else w.incompatible
+        faulty = "it has computed wrong results, and gets no jobs until it restarts"
+        trouble = faulty if w.faulty else "it is drained" if w.drained else w.incompatible
         node = Node(w.id, "worker", w.address, w.alive, w.version, w.job_id, w.threads, w.memory_limit_bytes, trouble, w.unreachable)
         nodes.append(replace(node, labels=tuple(w.labels), disk_free_bytes=w.load.disk.free_bytes))
     return nodes

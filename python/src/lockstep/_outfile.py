@@ -21,7 +21,10 @@ def check_output(path: Path, *, certificates: Iterable[StrPath | None] = (), bas
     if any(file and os.path.exists(file) and path.samefile(file) for file in certificates):
         raise Error(f"{path} is a certificate or key of this client, which the model would replace; name another file")
     if any(path.stat().st_size == size and _sha256(path) == digest for size, digest in base):
-        raise Error(f"{path} is the base of the model, and must not be overwritten, because the model cannot be used without it; name another file")
+        raise Error(
+            f"{path} is the base model, and must not be overwritten, because the fine-tuned model cannot be used without it; "
+            "name another file"
+        )
 
 
 @contextmanager

@@ -58,4 +58,7 @@ class Encoder:
             return f"{split}.csv"
         if hasattr(value, "tolist"):  # of NumPy or pandas
             return self._plain(value.tolist(), path)
-        raise InvalidJob(f"{path}: a job cannot hold a {type(value).__name__}; expected a number, text, list, dict or DataFrame")
+        raise InvalidJob(
+            f"{path}: a value of type {type(value).__name__} cannot be used in a job; expected a number, text, list, dict or "
+            "DataFrame"
+        )

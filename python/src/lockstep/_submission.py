@@ -55,7 +55,9 @@ class Submission:
         request.request_id, request.validate_only = self.request_id or str(uuid.uuid4()), validate_only
         request.detach = detach
         if not self.upload and (encoder.frames or self.files):
-            raise ValueError("DataFrames and files must be uploaded; leave out upload=False")
+            raise ValueError(
+                "upload=False cannot be used with DataFrames or files=, because they must be uploaded; remove upload=False"
+            )
 
         connection.reach(self.deadline)
         try:

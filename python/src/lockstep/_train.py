@@ -191,7 +191,10 @@ def _job(data: Any, overrides: Mapping[str, Any], flags: Mapping[str, Any], scra
     if is_frame(flags.get("test")):
         encoder.frames["test.csv"], flags = flags["test"], {**flags, "test": "test.csv"}
     if encoder.frames and flags.get("data_root") != scratch:
-        raise TypeError("the test and validation data can be DataFrames only if data is a DataFrame too")
+        raise TypeError(
+            "the test or validation data is a DataFrame, but data is not; pass data as a DataFrame too, or pass all of them as "
+            "paths"
+        )
     for name, frame in encoder.frames.items():
         frame = collected(frame)
         write_table(with_absolute_paths(frame, set(images) & set(frame.columns)), scratch / name)

@@ -149,7 +149,7 @@ def test_an_interrupted_trainer_follows_a_plan(data: type[Fixed]) -> None:
     interrupted = trainer.state.global_step
     trainer = trainer_of(data())
     for checkpoint in (True, f"ours/checkpoint-{2 * evaluate}"):
-        with pytest.raises(lockstep.InvalidJob, match=r"checkpoint-\d+ is from a plan with adjust.*without that argument"):
+        with pytest.raises(lockstep.InvalidJob, match=r"checkpoint-\d+ is from a plan with adjust.*without resume_from_checkpoint"):
             lockstep.torch.fit(trainer, resume_from_checkpoint=checkpoint, **PLAN)
     with pytest.warns(UserWarning, match=f"the plan has .* in place of the Trainer's {STEPS} steps"):
         model = lockstep.torch.fit(trainer, checkpoint_dir="checkpoints", **PLAN)

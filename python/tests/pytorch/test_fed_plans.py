@@ -119,7 +119,7 @@ def test_a_plan_joins_batches_until_another_job_follows(capsys: pytest.CaptureFi
         got, model = fit(D.DataLoader(Growing(), 8), wide, loss=loss, epochs=2000, overrides=overrides, on_epoch=note, **LOCAL)
     per_epoch = seen[0][1]
     assert seen == [(1, per_epoch), (2, 2 * per_epoch), (3, 375)]
-    assert any(f"its {2 * per_epoch} steps count as the script's first 250" in str(w.message) for w in said)
+    assert any(f"{2 * per_epoch} steps so far count as the first 250" in str(w.message) for w in said)
     assert f"continues the training after step {2 * per_epoch}\n" in capsys.readouterr().err
 
     def expected(sizes: list[int]) -> Tensor:

@@ -38,7 +38,7 @@ def test_a_late_long_text_follows_the_trainer(draws: int | None, capsys: pytest.
 
     ours = create("ours")
     lockstep.torch.fit(ours, draws=draws, workers=1, threads=1)
-    assert ("another job continues the training after step 39" in capsys.readouterr().err) == (draws is None)
+    assert ("a new job continues the training after step 39" in capsys.readouterr().err) == (draws is None)
 
     torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
     assert (ours.state.global_step, ours.state.epoch) == (48, 8)

@@ -239,7 +239,7 @@ def test_a_late_misfit_is_the_first_batch_of_the_next_job(late: tuple[Tensor, Te
         assert (rest[0], len(rest)) == (late[0].tolist(), 10)
 
 
-@pytest.mark.parametrize(("late", "message"), [([(X[:4], Y.float())], "another type"), ([], "ended after 40 steps")])
+@pytest.mark.parametrize(("late", "message"), [([(X[:4], Y.float())], "different dtype"), ([], "ended after 40 steps")])
 def test_late_errors(late: list[Any], message: str) -> None:
     with fed(iter([(X[:4], Y)] * 40 + late), steps=50) as program, pytest.raises(lockstep.InvalidJob, match=message):
         program.ask(50, 0)
@@ -260,7 +260,7 @@ class Passes:
 
 
 def test_passes_of_other_lengths() -> None:
-    with fed(Passes(40, 38, 41, 40), epochs=3) as program, pytest.warns(UserWarning, match="takes 38 steps, but an epoch of the job has 40"):
+    with fed(Passes(40, 38, 41, 40), epochs=3) as program, pytest.warns(UserWarning, match="after 38 steps.* 40 steps as one epoch"):
         assert len(program.ask(120, 0)) == 120
     with fed(Passes(256, 256), supervised=True, steps=500) as program:
         assert program.data.steps_per_epoch() == 256

@@ -211,7 +211,7 @@ def test_a_trial_that_needs_a_file_or_a_random_flag_is_named() -> None:
 
     script, state, flags, generator = Script(RECIPES["validation"]), {"calls": 0}, SimpleNamespace(double=False), random.Random(0)
     plain, options = script.step, {"optimizer": script.optimizer, "epochs": 9}
-    with pytest.warns(UserWarning, match="could not check whether the loss depends on a counter.*without files"):
+    with pytest.warns(UserWarning, match="could not check whether the loss depends on a counter.*no access to files"):
         lockstep.torch.save("job", script.module, script.loader, step=step, **options)
     with pytest.raises(lockstep.InvalidJob, match="draws from random"):
         lockstep.torch.save("other", script.module, script.loader, step=rarely, **options)
@@ -297,7 +297,7 @@ def test_a_call_that_lacks_the_variables_of_its_job_warns() -> None:
         Script(RECIPES["validation"]).fit(lambda e: seen.append(e.number) or at(3, interrupt)(e), checkpoint_dir="store")
     (note,) = Path("store").glob("*.note")
     note.unlink()
-    with pytest.warns(UserWarning, match="joined its job after epoch 3, but this machine lacks the variables"):
+    with pytest.warns(UserWarning, match="joined its job after epoch 3, but this machine has no saved state"):
         Script(RECIPES["validation"]).fit(lambda e: seen.append(e.number), checkpoint_dir="store")
 
 
@@ -320,7 +320,7 @@ def test_a_step_that_differs_without_its_file_is_not_refused() -> None:
 
     script, losses = Script(RECIPES["validation"]), list[float]()
     Path("factor").write_text("2")
-    with pytest.warns(UserWarning, match="could not check .*another loss in a process without files"):
+    with pytest.warns(UserWarning, match="could not check .*another loss .*no access to files"):
         lockstep.torch.save("job", script.module, script.loader, step=step, optimizer=script.optimizer, epochs=2)
 
 

@@ -169,7 +169,7 @@ def test_mixup_in_the_step() -> None:
 def test_steps_per_epoch() -> None:
     call, seen = arguments(nn.Linear(3, 1), data=[X, X + 1, X + 2], steps_per_epoch=2), []
     call |= {"scheduler": lr.StepLR(call["optimizer"], 1), "scheduler_step": "epoch"}
-    with pytest.warns(UserWarning, match="epochs counts periods of 2 steps.* 6 for"), pytest.warns(UserWarning, match="step // 3"):
+    with pytest.warns(UserWarning, match="treats 2 steps as one epoch.*steps=6"), pytest.warns(UserWarning, match="step // 3"):
         lockstep.torch.save("job", **call)
     assert np.array_equal(np.load("job/train/x.npy"), torch.cat([X, X + 1, X + 2, X]))
     call |= {"data": iter(X.clone, None), "epochs": None, "steps": 5}

@@ -298,7 +298,7 @@ class ThawedStatistics(FrozenStatistics):
 
 def test_accumulation_with_batch_norm_only_in_eval_mode() -> None:
     assert_same(*compare(FrozenStatistics, accumulate_grad_batches=2, limit_train_batches=4), "val_loss")
-    with pytest.raises(lockstep.InvalidJob, match="batch normalization covers"):
+    with pytest.raises(lockstep.InvalidJob, match="batch normalization is not supported"):
         lockstep.torch.fit(*build("ours", ThawedStatistics, accumulate_grad_batches=2, limit_train_batches=4), loader())
 
 
@@ -524,11 +524,11 @@ REFUSALS = {
     "GradientAccumulationScheduler.*constant": {"callbacks": lambda: [pl.callbacks.GradientAccumulationScheduler({1: 2})]},
     "64-true.*32-true": {"precision": "64-true"},
     "DDPStrategy.*lockstep run": {"devices": 2, "strategy": "ddp"},
-    "remove reload_dataloaders": {"reload_dataloaders_every_n_epochs": 1},
+    "reload_dataloaders_every_n_epochs is not supported": {"reload_dataloaders_every_n_epochs": 1},
     "frequency ends within an update": {"kind": scheduled(lambda x: [plateau(x) | {"interval": "step", "frequency": 3}]), "accumulate_grad_batches": 2},
     "Rewarming overrides optimizer_step": {"kind": Rewarming},
     "Shrinking.on_train_batch_end may change the training": {"kind": Shrinking},
-    "batch normalization covers each accumulated batch": {"kind": Pretrained, "accumulate_grad_batches": 2},
+    "batch normalization is not supported": {"kind": Pretrained, "accumulate_grad_batches": 2},
     "not one mean or one sum": {"kind": Centered, "accumulate_grad_batches": 2},
     'EarlyStopping monitors "train_acc"': {"kind": Measuring, "callbacks": lambda: [pl.callbacks.EarlyStopping("train_acc")]},
     'ReduceLROnPlateau monitors "functional"': {"kind": type("Plateau", (Measuring,), {"schedulers": lambda _, x: [plateau(x) | {"monitor": "functional"}]})},

@@ -126,7 +126,7 @@ def test_streams(monkeypatch: pytest.MonkeyPatch) -> None:
         assert np.array_equal(read(loader, *length).train["x"], torch.cat([X, X + 1]))
     assert read((X[:4] for _ in count()), None, 5, size=8).train.records == 40
     monkeypatch.setattr(_reading, "_DRAWN_BYTES", 1000)
-    with pytest.raises(lockstep.InvalidJob, match="give steps if it is endless"):
+    with pytest.raises(lockstep.InvalidJob, match="endless, pass steps="):
         read(X for _ in count())
 
 
@@ -176,7 +176,7 @@ def test_wrappers_for_several_processes() -> None:
         (Prefetcher(D.DataLoader(PLAIN, 4, sampler=D.DistributedSampler(PLAIN, 2, 1))), "one of 2 processes"),
         (iter([X, X]), "epoch 2 has 0 records"),
         (D.DataLoader(PLAIN, 4, sampler=D.RandomSampler(PLAIN, True, 10**15)), "limit them with steps"),
-        (D.DataLoader(PLAIN, 40, shuffle=True, drop_last=True), "no whole batch"),
+        (D.DataLoader(PLAIN, 40, shuffle=True, drop_last=True), "whole batch"),
     ],
 )
 def test_refused_loaders(data: Any, message: str) -> None:
@@ -258,7 +258,7 @@ def test_padding_that_counts_is_refused_or_computed() -> None:
         return m(ids).mean(1).square().mean()
 
     module, pad = nn.Sequential(nn.Embedding(9, 4), nn.Linear(4, 2)), partial(pad_sequence, batch_first=True, padding_value=1)
-    with pytest.raises(lockstep.InvalidJob, match=r"batch to \[23\] with 1, but then the loss differs"):
+    with pytest.raises(lockstep.InvalidJob, match=r"batch to \[23\] with 1.*the loss differs"):
         lockstep.torch.save("job", data=D.DataLoader(TEXTS, 4, collate_fn=pad), **arguments(module, step))
     assert "pack" not in follows_the_loop(module, D.DataLoader(pad(TEXTS), 4), step)
 
@@ -334,7 +334,7 @@ def test_wrapped_pretrained_model_has_dropout() -> None:
     loaded, frozen = (nn.Sequential(nn.Linear(3, 3), nn.Dropout(rate)).eval() for rate in (0.25, 0.125))
     module = nn.Sequential(loaded, frozen.requires_grad_(False), nn.Dropout(0.375).eval())
     with (
-        pytest.warns(UserWarning, match="module.0 .*trains with its dropout"),
+        pytest.warns(UserWarning, match="module.0 .*dropout turned on"),
         pytest.warns(UserWarning, match="module.1 .*frozen"),
     ):
         job = lockstep.torch.save("job", data=PLAIN, batch_size=4, **arguments(module, first_output)).read_text()

@@ -184,7 +184,7 @@ def test_function(name: str) -> None:
 
 
 def test_custom_function_with_its_true_derivative() -> None:
-    with pytest.warns(UserWarning, match="(?s)others may not.*autograd.Function.*return x [*] 2"):
+    with pytest.warns(UserWarning, match="(?s)may differ for other records.*autograd.Function.*return x [*] 2"):
         saved(Probe(Double.apply))
 
 

@@ -43,7 +43,7 @@ MODULES: dict[str, tuple[Callable[..., Tensor], str]] = {
     "shared noise": (lambda x: x * torch.rand(6), "aten.rand draws the same"),
     "unknown": (lambda x: x.sort()[0], "aten.sort has no counterpart"),
     "ghost batches": (lambda x: x[:3].mean(0) + x, "aten.slice mixes the records"),
-    "place in the batch": (lambda x: x[torch.arange(x.shape[0]) % 16], "aten.remainder depends on the place"),
+    "place in the batch": (lambda x: x[torch.arange(x.shape[0]) % 16], "aten.remainder depends on the position"),
     "bytes": (lambda x: x * ((x > 0).byte() - 128), "aten.sub computes in torch.uint8"),
     "hook": (lambda x: (x.register_hook(lambda g: g.clamp(-99, 99)), x)[1], "registers a hook"),
     "half": (lambda x: x.half().float(), "float16"),
@@ -110,7 +110,7 @@ class Counting(nn.Module):
         ),
         ((lambda x: x / x.shape[0],), "the loss differs.*size of the batch"),
         ((lambda x: x * random.choice([1, 1]),), "draws from random"),
-        ((partial(lambda draw, x: x * draw(), random.Random(0).random),), "a generator of theirs"),
+        ((partial(lambda draw, x: x * draw(), random.Random(0).random),), "one of their generators"),
         ((partial(lambda draw, x: x * draw(), itertools.count(1).__next__),), "two calls with the same records"),
         ((lambda x, m: m(x), nn.BatchNorm2d(4, momentum=None)), "momentum=None"),
         ((lambda x, m: x * m(torch.arange(6)), nn.Embedding(6, 6, max_norm=0.1)), "changes parts.0.weight"),
@@ -142,7 +142,7 @@ def save(module: nn.Module, **arguments: Any) -> Path:
         (lambda m: torch.optim.SGD([{"params": m.parameters(), "lr_scale": 2}]), "lr_scale=2"),
         (
             lambda m: torch.optim.RMSprop([{"params": m.weight, "centered": True}, {"params": m.bias}]),
-            "groups must agree",
+            "groups differ in settings",
         ),
         (lambda m: torch.optim.Adamax(m.parameters()), "Adamax is not supported"),
         (lambda m: torch.optim.SGD(nn.Linear(3, 1).parameters()), "not a parameter of the module"),
@@ -158,12 +158,12 @@ def test_optimizers(create: Callable[[nn.Module], torch.optim.Optimizer], messag
 @pytest.mark.parametrize(
     ("data", "message"),
     [
-        (DataLoader(TensorDataset(torch.zeros(2, 3))), "needs an input and a target"),
-        (TensorDataset(torch.zeros(2, 3)), "needs an input and a target"),
+        (DataLoader(TensorDataset(torch.zeros(2, 3))), "both an input and a target"),
+        (TensorDataset(torch.zeros(2, 3)), "both an input and a target"),
         ([], "has no records"),
         ([{"x": torch.zeros(3), "y": 1.0}] * 2, "tuple of tensors"),
         ([(torch.zeros(3), 1.0), (torch.zeros(4), 1.0)], "pad sequences"),
-        ([(torch.zeros(3), 1.0)] * 8 + [(torch.zeros(4), 1.0)], "from number 8 on"),
+        ([(torch.zeros(3), 1.0)] * 8 + [(torch.zeros(4), 1.0)], "record 8 or a later one"),
     ],
 )
 def test_data(data: Any, message: str) -> None:

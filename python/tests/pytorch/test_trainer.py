@@ -280,7 +280,7 @@ def test_a_lane_is_no_larger_than_a_batch_of_the_loader() -> None:
     theirs = classifier("theirs", OwnLoader, gradient_accumulation_steps=12)
     theirs.train()
     ours = classifier("ours", OwnLoader, gradient_accumulation_steps=12)
-    with pytest.warns(UserWarning, match="one mean over an update"):
+    with pytest.warns(UserWarning, match="one mean of the loss over all accumulated"):
         lockstep.torch.fit(ours, workers=1, runs="runs")
     assert_same(ours, theirs)
     assert "\nlanes: 12\n" in next(Path("runs").glob("*/job.yaml")).read_text()

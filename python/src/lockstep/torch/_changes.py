@@ -30,7 +30,7 @@ from lockstep.torch._remedies import in_stages
 from lockstep.torch._weights import named_tensors
 
 _LARGE, _STRIDE = 1 << 18, 251  # elements
-_EVALUATION = "if an evaluation made that change by accident, undo it in the callback"
+_EVALUATION = "if your evaluation code made that change by accident, undo it in the callback"
 
 
 @dataclass

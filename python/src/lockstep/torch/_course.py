@@ -139,11 +139,18 @@ class Course:
         if job.schedule.plan:
             job.schedule.end_plan()
             warn(
-                f"adjust applies only to the first job, which ends here; its {updates} steps count as the script's first {steps} from now on; "
-                "the script's own batch size, learning rate and optimizer apply again" + ("" if change.what else ". Pass draws= to train in one job")
+                "adjust applies only to the first job, which ends "
+                "here, and the training continues in a new job. "
+                f"The {updates} steps so far count as the first "
+                f"{steps} steps of your script. From now on, the "
+                "script's own batch size, learning rate and "
+                "optimizer apply again" + ("" if change.what else ". Pass draws= to train in one job")
             )
         if key := self.training.stateful_override():
-            warn(f"the override {key} restarts with an empty state in the job after step {place.steps + steps}" + ("" if change.what else "; pass draws= to train in one job"))
+            warn(
+                f"the override {key} restarts with an empty state after step {place.steps + steps}, because the training "
+                "continues in a new job there" + ("" if change.what else "; pass draws= to train in one job")
+            )
 
         job.schedule.advance(steps)
         self._follow(change)

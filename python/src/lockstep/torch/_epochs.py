@@ -198,7 +198,10 @@ class Epochs:
             epoch._rates = lambda step: self._schedule.rates(step - self._start)
             self._run(callbacks, epoch, file, position, thorough=thorough)
         elif callbacks and fed and self._start + step < self._relay.seen and self._relay.script.decides_data():
-            warn("the job has gone back to a step before its loader was changed, so the repeated steps get the changed data, and the model gets another hash; pass fresh=True to start over")
+            warn(
+                "the job has gone back to a step before its loader was changed. The repeated steps now use the changed data, so "
+                "the model will differ from that of an uninterrupted run; pass fresh=True to start over"
+            )
         return self.stopped or self.handed_over
 
     def _run(self, callbacks: Mapping[str, Callback], epoch: Epoch, file: File, position: int, *, thorough: bool) -> None:
@@ -234,8 +237,9 @@ class Epochs:
         if self._has_missed and (change.variables or change.what):
             self._has_missed = False
             warn(
-                f"this call has joined its job {place}, but this machine lacks the variables that the callbacks have changed before, "
-                "so they may decide differently; repeat it with the first call's checkpoint_dir, or start over with fresh=True"
+                f"this call has joined its job {place}, but this machine has no saved state of your callbacks from before that "
+                "point, so they may decide differently than in the first call. Repeat the call with the first call's "
+                "checkpoint_dir, or start over with fresh=True"
             )
         if is_last or self.stopped:
             self._keeps_tensors = bool(change.tensors)
@@ -265,7 +269,7 @@ class Epochs:
 
         message = f"a callback has changed {' and '.join(change.what)} {place}"
         if obstacle := change.obstacle or self._obstacle(change, step, position):
-            self._stop(f"{message}, but no job can follow that change; {obstacle}", step, file)
+            self._stop(f"{message}, but the training cannot continue with that change; {obstacle}", step, file)
 
         for name, value, _ in File(course.folder / "start.safetensors").joined(self._tensors) if change.tensors else ():
             if name in change.tensors:  # no job has overwritten a frozen one
@@ -285,17 +289,23 @@ class Epochs:
         self._stepped |= any(variable.owner is x for variable in change.variables for x in schedulers)
         if schedulers and is_due and not self._stepped:
             name = type(schedulers[0]).__name__
-            warn(f"optimizer: it has a {name}, which no callback has stepped yet; if your loop did so from the start, pass it as scheduler=")
+            warn(
+                f"optimizer: it has a {name}, which no callback has stepped yet. If your own training loop stepped that "
+                "scheduler from the start, pass it to fit as scheduler="
+            )
             self._stepped = True
 
     def _obstacle(self, change: Change, step: int, position: int) -> str:
         moves_scheduler = change.of_recipe and self._schedule.scheduler is not None
         if self._schedule.plan and (moves_scheduler or self._course.left(position, step) <= 0):
-            return "the plan has replaced the script's schedule and length, so remove adjust"
+            return "adjust has replaced your learning rate schedule and number of steps, so remove adjust"
 
         holds_out = [key for key in self._course.training.changed() if key.startswith("data.")]
         if holds_out and position % self._job.data.whole_epoch():
-            return f"the override {holds_out[0]} hides how far the epoch has come, so make the change at its end"
+            return (
+                f"the override {holds_out[0]} keeps fit from knowing the position within the epoch, so make the change at the "
+                "end of an epoch"
+            )
         return ""
 
     def _check(self, step: int, file: File, *, is_last: bool) -> list[Any]:
@@ -308,7 +318,7 @@ class Epochs:
             switched = [f"requires_grad of {name}" for name, x in self._tensors.items() if x.requires_grad != self._trained[name]]
             what = "the training data" if line is None else next(iter(switched), "a value that the loss reads")
             cause = f"the script has changed {what} before step {self._start + step}, but the job has continued without that change"
-            self._stop(f"{cause}; keep that constant, or set it in {in_callback()}{line or ''}", step, file)
+            self._stop(f"{cause}; keep that value constant, or set it in {in_callback()}{line or ''}", step, file)
         return records
 
     def _stop(self, message: str, step: int, weights: File) -> NoReturn:

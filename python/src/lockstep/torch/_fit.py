@@ -102,13 +102,22 @@ def fit(
     options = {"draws": draws, "precision": precision, "cluster": cluster, "overrides": overrides, "out": out, "progress": progress}
     if _lightning.is_trainer(module):
         if any(x is not None for x in (validation, test, *recipe, on_epoch, on_step)):
-            raise TypeError("Lightning brings the loss, the optimizer, the length and the callbacks; set them in the LightningModule or the Trainer")
+            raise TypeError(
+                "with Lightning, fit takes no arguments for the loss, the optimizer, the training length or the callbacks; set "
+                "them in the LightningModule or the Trainer"
+            )
         return _lightning.train(module, [] if data is None else [data, *loaders], fit, options | flags)
     if loaders:
-        raise TypeError("fit takes further positional arguments only after a Trainer of Lightning; name the others, as in optimizer=")
+        raise TypeError(
+            "fit got too many positional arguments, which only a call with a Lightning Trainer may have; pass them by keyword, "
+            "as in optimizer="
+        )
     if _loop.is_trainer(module):
         if any(x is not None for x in (*splits.values(), *recipe)):
-            raise TypeError("a Trainer brings its data, loss, optimizer, schedule and length; set them in the Trainer")
+            raise TypeError(
+                "with a Trainer, fit takes no arguments for the data, loss, optimizer, schedule or training length; set them in "
+                "the Trainer"
+            )
         return _loop.train(module, fit, callbacks, options | flags)
     if data is None or optimizer is None:
         raise TypeError("fit needs a module with data and optimizer=, or a Trainer")
@@ -178,7 +187,10 @@ def _run(relay: Relay, epochs: Epochs, bar: Any, cluster: Client | str | None, o
     else:  # the job may have had only the rest of an epoch
         goes_on = may_go_on and steps == job.schedule.steps and not job.schedule.plan and course.left(position, steps) > 0
     if model._replaced and (goes_on or epochs.handed_over):
-        raise Error("another call has taken over this training, and continues it in a further job; take the model from that call")
+        raise Error(
+            "another call of fit has taken over this training, and continues it in a new job; use the model that the other call "
+            "returns"
+        )
 
     if feeder and not (goes_on or epochs.handed_over or flags.get("unfinished")):
         feeder.check_data(steps)
@@ -231,7 +243,7 @@ def save(
     """Write the job that fit would train into a new folder, and return its job file for `lockstep train` or `lockstep submit`."""
     folder, splits = Path(folder), {"train": data, "validation": validation, "test": test}
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        raise FileExistsError(f"{folder} exists and is not an empty folder; name another")
+        raise FileExistsError(f"{folder} exists and is not an empty folder; name another folder")
     folder.mkdir(parents=True, exist_ok=True)
     try:
         recipe = loss, step, optimizer, scheduler, scheduler_step, clip_norm, epochs, steps, steps_per_epoch, batch_size, draws
@@ -260,9 +272,12 @@ def _load(module: nn.Module, loss: Loss | None, model: Model | StrPath) -> list[
     with model._readable() if isinstance(model, Model) else nullcontext(model) as path:
         file, tensors = File(Path(path)), named_tensors(module, loss)
         if not (found := file.parts(tensors)):
-            raise Error(f"{path} has no tensors of this module")
+            raise Error(f"{path} has no tensors of this module; load a model that was trained from a module like this one")
         if skipped := {name for name in file.entries if name.startswith(LOSS)}.difference(*found.values()):
-            warn(f"the model has {min(skipped)}, which is outside the module and is not loaded; give its owner as loss=")
+            warn(
+                f"the model has {min(skipped)}, which is outside the module and is not loaded, because it belongs to the loss; "
+                "to load it, pass the loss module as loss="
+            )
         for name, value, calls in file.joined(tensors):
             counter = tensors.get(name.removesuffix("running_mean") + "num_batches_tracked")
             if counter is not None and isinstance(model, Model) and not value.equal(tensors[name]):

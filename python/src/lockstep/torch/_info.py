@@ -52,13 +52,19 @@ class Info:
 
         last = self._last(self._earlier, self._expected_seed(tensors)) if self._earlier else {}
         if "draws" in last:
-            warn(f"the epochs are written ahead to disk, in order to continue {last.get('job') or last['dir']}; pass fresh=True to start a new job that reads from the loader while it trains")
+            warn(
+                f"the epochs are written ahead to disk, because this call continues {last.get('job') or last['dir']}, which was "
+                "started that way. To avoid that, pass fresh=True to start a new job that reads from the loader while it trains"
+            )
         return "draws" in last
 
     def mention_draws(self, seed: int) -> None:
         """Say how to continue such a training if its seed was not the expected one."""
         if "draws" in (last := self._last(self._earlier, seed)):
-            warn(f"this call starts from the beginning; to continue {last.get('job') or last['dir']}, add draws={last['draws']}")
+            warn(
+                f"this call starts from the beginning; to continue the earlier training {last.get('job') or last['dir']}, add "
+                f"draws={last['draws']}"
+            )
 
     def _expected_seed(self, tensors: Iterable[Tensor]) -> int:
         """Return the seed of the job if the loss reaches all of the optimizer's parameters."""

@@ -132,7 +132,10 @@ class Job:
         _heap.release()
         if network.shared_norms:
             name = network.shared_norms[0].rpartition(".")[0]
-            warn(f"{name} is called several times; in the job's evaluations each call has its own running statistics")
+            warn(
+                f"{name} is called several times in one forward pass. Unlike PyTorch, the job keeps separate running statistics "
+                "for each call, and uses them when it evaluates"
+            )
 
     def check(self) -> None:
         """Raise what write would raise of the step and its operators, without the comparison. The step's variables stay as they are."""
@@ -265,7 +268,10 @@ class Job:
             for m in self.step.module.modules():
                 m.training = given.get(m, True)
         elif not was_training:
-            warn("the module is in eval mode, and fit trains it in training mode, as after module.train(); to keep a part in eval mode, call train() and then its eval()")
+            warn(
+                "the module is in eval mode, but fit trains it in training mode, as if you had called module.train(). To keep a "
+                "submodule in eval mode, call module.train() and then that submodule's eval() before fit"
+            )
             self.step.module.train()
         _inspection.check_modules(self.step)
         sizes = self._data.sizes()
@@ -333,13 +339,19 @@ class Job:
         """Refuse data whose batches do not suit a loss that was lowered for some sizes."""
         for name in ("validation", "test"):
             if isinstance(self._training.changed().get(f"data.{name}"), float):
-                raise InvalidJob(f"overrides: data.{name} changes the last batch, whose size the loss needs; split the data, and give {name}=")
+                raise InvalidJob(
+                    f"overrides: data.{name} holds out a fraction of the data, which changes the size of the last batch, but "
+                    f"your loss depends on the batch size. Split the data yourself, and pass {name}= to fit"
+                )
         if not self._data.shuffled:
             with _step.revealed(self._tensors):
                 _inspection.check_order(self.step, self._sample, self._tensors)
         for name, split in list(self._data.arrays.items())[1:]:
             if self._data.sizes(name)[0] not in sizes:
-                raise InvalidJob(f"{name}: has {split.records} records, but the loss needs batches of {sizes[0]}; give it that many")
+                raise InvalidJob(
+                    f"{name}: has {split.records} records, but the loss needs batches of {sizes[0]} records; provide at least "
+                    f"that many {name} records"
+                )
 
     def _network(self, program: ExportedProgram, lengths: Mapping[int, str]) -> Network:
         held = [size for split in list(self._data.arrays)[1:] for size in self._data.sizes(split)]
@@ -441,9 +453,17 @@ def _batch(size: int) -> dict[str, int]:
 def _report(difference: str | None, program: ExportedProgram) -> None:
     """Refuse a job that differs from PyTorch, and warn of backward passes that the graph has lost."""
     custom = next((origin(node) for node in program.graph.nodes if origin(node).custom), None)
-    lost = f"workers cannot run the backward method of an autograd.Function, and differentiate its forward method{custom and custom.line}"
+    lost = (
+        "workers cannot run the backward method of an autograd.Function, and differentiate its forward method "
+        f"instead{custom and custom.line}"
+    )
     if difference:
-        cause = lost if custom else "unless the module mixes records or reads the size of the batch, please report this"
+        cause = lost if custom else (
+            "unless the module mixes records or reads the size of the batch, this is a bug in lockstep, so please report it"
+        )
         raise InvalidJob(f"the job would not train as PyTorch does: for a sample of the records, {difference}; {cause}")
     if custom:
-        warn(f"the gradients for a sample of the records agree, but others may not: {lost}")
+        warn(
+            "the job's gradients agree with PyTorch's for a sample of the records, but may differ for other records, because "
+            f"{lost}"
+        )

@@ -135,7 +135,10 @@ class Relay:
         try:
             script = self.script.dump((course.place, own.arguments() | {"clip_norm": own.clip_norm}, own.modes, own.peak_rates, recipe))
         except Exception as error:  # noqa: BLE001 - pickle raises all kinds
-            warn(f"a new object of a callback cannot be saved, so an interrupted training cannot continue: {error}; create it before fit")
+            warn(
+                f"an object that a callback has created cannot be saved, so an interrupted training cannot continue: {error}; "
+                "create that object before you call fit"
+            )
             script = b"\0"
 
         saved: Any = {
@@ -171,7 +174,10 @@ class Relay:
             self._restore(_handover.load_note(self._note))
         if preview and preview.stream.fingerprint.is_pending and self.script.decides_data():
             preview.stream.fingerprint.abandon()
-            warn("a callback has changed data that can be read only once, so they cannot be compared with the earlier call's; if you have corrected them, add fresh=True")
+            warn(
+                "a callback has changed data that can be read only once, so fit cannot check that they match the data of the "
+                "earlier call that it continues; if you have changed the data since then, add fresh=True to start over"
+            )
         if self.answered is None:
             self.note(self.course.steps)
         self.renew()
@@ -203,7 +209,10 @@ class Relay:
                 names = self.script.restore(note.script)[0]
                 self.seen = note.step if names else 0
             except Exception as error:  # noqa: BLE001 - pickle raises all kinds, as after an edit of the script
-                warn(f"the variables of the callbacks cannot be restored, so they may decide differently: {error!r}; fresh=True starts over")
+                warn(
+                    "the variables of the callbacks cannot be restored, so they may decide differently than before the "
+                    f"interruption: {error!r}; pass fresh=True to start over"
+                )
         if names:
             say(f"lockstep: the callbacks continue with the earlier call's {', '.join(list(dict.fromkeys(names))[:5])}; fresh=True starts over")
 
@@ -243,7 +252,10 @@ class Relay:
             parameter.requires_grad = trained
 
     def _cannot_continue(self, reason: str) -> Error:
-        return Error(f"the callbacks of an earlier call have changed this training, but {reason}; fresh=True starts from the beginning")
+        return Error(
+            f"cannot continue the training of an earlier call of fit: its callbacks have changed this training, but {reason}; "
+            "pass fresh=True to start from the beginning"
+        )
 
     def _tensors(self) -> dict[str, Tensor]:
         own = self.course.training

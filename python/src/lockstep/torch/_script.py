@@ -72,7 +72,10 @@ class Script:
         unpickler.objects = self._objects
         entries, lost, generators, own, extra = unpickler.load()
         if lost:
-            warn(f"{lost[0]} could not be saved, so the callbacks continue with its first value, and may decide differently; fresh=True starts over")
+            warn(
+                f"{lost[0]} could not be saved, so the callbacks continue with its initial value, and may decide differently "
+                "than before the interruption; pass fresh=True to start over"
+            )
 
         names = []
         for (owner, key), (name, kind, first, decisive, value) in entries.items():

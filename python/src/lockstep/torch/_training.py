@@ -67,14 +67,16 @@ class Training:
             or isinstance(self.loss, type)
         ):
             raise TypeError(
-                "expected an nn.Module, and as loss an object such as nn.MSELoss() or a function of output and target"
+                "the module or the loss has the wrong type: expected an nn.Module as the module, and as the loss an object such "
+                "as nn.MSELoss() or a function of output and target"
             )
         if self.step is not None and (self.loss is not None or not callable(self.step)):
             raise TypeError(
-                "step: expected a function from a batch to its loss, in place of loss; the number of updates is steps"
+                "step: expected a function from a batch to its loss, and it cannot be combined with loss=. To set the number of "
+                "training steps, use steps="
             )
         if self.epochs is None and self.steps is None:
-            raise TypeError("give epochs or steps, the length of the training")
+            raise TypeError("the length of the training is missing; give epochs or steps")
         for name in ("epochs", "steps", "steps_per_epoch", "batch_size", "draws"):
             setattr(self, name, _count(name, getattr(self, name)))
         if self.precision not in (None, *get_args(Precision)):
@@ -106,11 +108,17 @@ class Training:
         """Refuse arguments with which a part of the recipe would get lost."""
         accumulated = getattr(getattr(self.optimizer, "gradient_state", None), "num_steps", 1)
         if accumulated > 1 and not self.setting("global_batch"):
-            raise InvalidJob(f"optimizer: Accelerate accumulates {accumulated} batches; add batch_size=, {accumulated} times the loader's")
+            raise InvalidJob(
+                f"optimizer: Accelerate accumulates {accumulated} batches, but fit does not accumulate gradients for it; pass "
+                f"batch_size= with {accumulated} times the loader's batch size"
+            )
         for key, value in self.changed().items():
             for name, limit in (("clip_norm", self.clip_norm), ("clip_value", self.clip_value)):
                 if limit and key.split(".")[0] == "optimizer" and key.count(".") < 2 and name not in str(value):
-                    raise InvalidJob(f"{name}: the override {key} would drop it; add the field {name} to that optimizer")
+                    raise InvalidJob(
+                        f"{name}: the override {key} would drop it, because it replaces the optimizer's settings; add the field "
+                        f"{name} to the optimizer in overrides"
+                    )
 
     def arguments(self) -> dict[str, Any]:
         """Return those that a callback may replace."""

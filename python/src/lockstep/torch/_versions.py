@@ -37,4 +37,7 @@ def checked(version: str) -> Iterator[None]:
         yield
     except (ImportError, AttributeError) as error:
         raise ImportError(f"{problem}; upgrade lockstep, or {remedy}") from error
-    warn(f"{problem}, whose operators may differ in ways that the comparison of one batch misses; upgrade lockstep, or {remedy}")
+    warn(
+        f"{problem}. Its operators may behave differently, and fit may not notice, because it compares only one batch with "
+        f"PyTorch; upgrade lockstep, or {remedy}"
+    )

@@ -177,7 +177,7 @@ class Records:
             self._positions.add(node)
         elif not self._positions.isdisjoint(sources(node)) and name not in ("index", "index_select", "index_put"):
             if name not in _RESHAPES | _KEEP_APART | {"add", "mul", "expand", "repeat", "clone", "to", "_to_copy", "slice"}:
-                raise Mixing(node, "depends on the place of a record in its batch, but the batch is split across workers")
+                raise Mixing(node, "depends on the position of a record in its batch, but the batch is split across workers")
             self._positions.add(node)
 
     def _combined(self, node: Node) -> Iterator[tuple[Tensor, int]]:

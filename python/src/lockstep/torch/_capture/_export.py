@@ -46,14 +46,18 @@ Loss = Callable[[Any, Tensor], Tensor]
 
 DEPENDS_ON_DATA = "makes control flow or a shape depend on the data; use torch.where or a mask instead"
 
-ONE_SIZE = "works only for one size of the batch, as with a number in place of x.size(0), or with a loop over the records"
+ONE_SIZE = (
+    "works only for one size of the batch. This happens if the code has a fixed number in place of x.size(0), or loops over the "
+    "records"
+)
 
 HOOK = "a hook for gradients, which workers cannot run; remove it. The job's optimizer has fields for clipping"
 
 _REDUCE = "return a mean or a sum"
 _REPLACED = (
-    "the forward pass assigns to the attribute data of a parameter, as for a limit on its norm, but a job changes weights only by its optimizer; "
-    "compute with a changed copy, such as w * (limit / w.norm(dim=1, keepdim=True)).clamp(max=1)"
+    "the forward pass assigns to the attribute data of a parameter (for example, to limit its norm), but in a job only the "
+    "optimizer can change weights. Leave the parameter unchanged, and compute with a modified copy, such as w * (limit / "
+    "w.norm(dim=1, keepdim=True)).clamp(max=1)"
 )
 
 
@@ -195,8 +199,8 @@ def outside(module: nn.Module, optimizer: torch.optim.Optimizer) -> nn.Parameter
     others = [x for x in listed if isinstance(x, nn.Parameter) and id(x) not in own]
     if shapes := [list(x.shape) for x in others if x.requires_grad and x.squeeze().dim() > 1]:  # their modules' modes are unknown
         raise InvalidJob(
-            f"optimizer: it trains a parameter of shape {shapes[0]} that the module lacks; "
-            "give all that is trained as one module, such as nn.ModuleList([encoder, decoder])"
+            f"optimizer: it trains a parameter of shape {shapes[0]} that the module lacks. Combine everything that is trained "
+            "into one module, such as nn.ModuleList([encoder, decoder])"
         )
     return nn.ParameterList(others)
 
@@ -231,7 +235,10 @@ class _Annotating(TorchFunctionMode):
             return args[0]
         if self._remedies is None:
             if function is functional.batch_norm and options["training"] and args[1] is not None and id(args[1]) not in self.buffers:
-                raise InvalidJob("a batch norm outside the module updates its statistics; call eval() on a teacher, or add it to the module")
+                raise InvalidJob(
+                    "a batch norm outside the module updates its running statistics, which a job cannot do. If it belongs to a "
+                    "teacher model, call eval() on that model; otherwise add it to the module that you pass to fit"
+                )
             if function == Tensor.data.__set__ and isinstance(args[0], nn.Parameter) and not args[0].is_set_to(args[1]):
                 raise InvalidJob(_REPLACED + present_line())
             result = function(*args, **options)

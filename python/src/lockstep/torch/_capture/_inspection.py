@@ -28,8 +28,8 @@ def check_tensors(tensors: Mapping[str, Tensor]) -> None:
     for (_, end, first), (start, _, second) in pairwise(sorted(spans)):
         if start < end:
             raise InvalidJob(
-                f"{first} and {second} are two parameters in the same memory; to tie them, use one parameter in both places, "
-                "as in b.weight = a.weight or F.linear(x, a.weight.T)"
+                f"{first} and {second} are two parameters in the same memory, which is not supported. To tie the weights, use "
+                "one parameter in both places, as in b.weight = a.weight or F.linear(x, a.weight.T)"
             )
 
 
@@ -40,7 +40,10 @@ def check_modules(step: Step) -> None:
         if isinstance(m, InstanceNorm) and m.track_running_stats:
             raise InvalidJob(f"{path} is an instance norm with running statistics, which is not supported; remove track_running_stats")
         if isinstance(m, BatchNorm) and m.momentum is None and m.training and m.track_running_stats:
-            raise InvalidJob(f"{path} has momentum=None, but jobs keep a moving average; give it a momentum, such as 0.1")
+            raise InvalidJob(
+                f"{path} has momentum=None, but lockstep supports only an exponential moving average of its statistics; give it "
+                "a momentum, such as 0.1"
+            )
 
 
 def check_order(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor]) -> None:
@@ -51,6 +54,6 @@ def check_order(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tenso
             losses.append(forward(step, [x[order] for x in batch]).item())
     if not math.isclose(min(losses), max(losses), rel_tol=1e-4, abs_tol=1e-6):
         raise InvalidJob(
-            "the loss depends on the order of the records within a batch, which a job does not keep; "
-            "put what belongs together, such as two views or neighbors in time, into one record"
+            "the loss depends on the order of the records within a batch, but a job does not preserve that order. Put samples "
+            "that belong together, such as two views of an image or consecutive time steps, into one record"
         )

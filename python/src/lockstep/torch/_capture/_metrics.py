@@ -124,7 +124,10 @@ class Metrics:
             lines[_MAX_LISTED:] = [f"\n  and {len(lines) - _MAX_LISTED} more"]
         if lines and not samples_metrics():
             advice = remedy("use on_epoch or validation=", trainer="use compute_metrics or a callback")
-            warn(f"workers run no Python, so these metrics and assertions run only in the trial calls of fit, and not during the training; {advice}{''.join(lines)}")
+            warn(
+                "workers run no Python, so these metrics and assertions run only while fit traces the module, and not during the "
+                f"training; instead, {advice}{''.join(lines)}"
+            )
 
 
 def _times(value: Any, factor: float) -> Any:

@@ -75,7 +75,7 @@ def switch_parts(module: nn.Module, parameters: Collection[int]) -> None:
         norms = [m for m in idle if getattr(m, "track_running_stats", False)]
         trained, drops = any(id(p) in parameters for p in part.parameters()), any(map(_drops, idle))
         if trained and drops:
-            found.setdefault("trains with its dropout, unless you set the rates to 0", name)
+            found.setdefault("fit trains it with its dropout turned on, unless you set the dropout rates to 0", name)
             for m in set(idle) - set(norms):
                 m.training = True
         elif drops and len(idle) > 1:
@@ -83,9 +83,9 @@ def switch_parts(module: nn.Module, parameters: Collection[int]) -> None:
         elif trained and not norms and len(idle) > 1:
             found.setdefault("stays in eval mode, although it is trained", name)
         if trained and norms and len(idle) > 1:
-            found.setdefault("keeps the statistics of its batch norms", name)
+            found.setdefault("keeps the statistics of its batch norms frozen", name)
     for outcome, name in found.items():
-        warn(f"{name} is in eval mode, and {outcome}; if your loop called module.train(), call that first")
+        warn(f"{name} is in eval mode, and {outcome}. If your own training loop called module.train(), call it before fit too")
 
 
 def _in_eval(module: nn.Module, path: str) -> Iterator[tuple[str, nn.Module]]:

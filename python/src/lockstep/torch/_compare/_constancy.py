@@ -69,8 +69,9 @@ class Trials:
             if (line := self._tried(*(advance(steps) for advance in advances.values()))) is not None:
                 cause = next((name for name, advance in advances.items() if self._tried(advance(steps)) is not None), "its counters")
                 raise InvalidJob(
-                    f"the loss changes with the step: it follows {cause}, and differs in step {steps + 1}, but a job repeats the first "
-                    f"computation; keep that value constant, or set it in {in_callback()}{line}"
+                    f"the loss changes with the step: it follows {cause}, and differs in step {steps + 1}. A job cannot "
+                    "reproduce that, because it runs the computation of the first step in every step; keep that value constant, "
+                    f"or set it in {in_callback()}{line}"
                 )
 
     def _tried(self, *conditions: AbstractContextManager[object], repeats: int = 0) -> str | None:
@@ -92,20 +93,24 @@ class Trials:
 
         try:
             if not (self._has_control or repeats) and _isolation.isolated(self._control, self._patience) is not None:
-                raise _isolation.Unknown("the step computes another loss in a process without files and connections")
+                raise _isolation.Unknown(
+                    "the step computes another loss in the test process, which has no access to files or the network"
+                )
             self._has_control |= not repeats
             return _isolation.isolated(trial, self._patience)
         except _isolation.Unknown as cause:
             if isinstance(cause, _isolation.Crashed) and self._has_control:  # the same trial without conditions has not crashed
                 raise InvalidJob(
-                    "the step crashes its process when fit tries it with later counters or other metrics, so its loss may change "
-                    f"during the training; move the code that depends on such a value to {in_callback()}"
+                    "the step crashes its process when fit tests it with the values that counters or metrics may have later, so "
+                    "the loss may change during the training, which a job cannot reproduce. Move the code that depends on such a "
+                    f"value to {in_callback()}"
                 ) from None
 
             self._patience = 0
             warn(
-                f"fit could not check whether the loss depends on a counter, the scheduler, a metric or a random number, because {cause}; "
-                f"the job repeats the first computation, so change such a value only in {in_callback()}"
+                "fit could not check whether the loss depends on a counter, the scheduler, a metric or a random number, because "
+                f"{cause}. The job runs the computation of the first step in every step, so change such a value only in "
+                f"{in_callback()}"
             )
             return None
 
@@ -138,24 +143,29 @@ class Trials:
 
         line = self.first.difference(second)
         if read := [variable.name for variable in changed if self._is_read(variable)]:
-            raise InvalidJob(f"each call changes {read[0]}, but workers run no Python, so the loss would always see the same value; remove that change{line or ''}")
+            raise InvalidJob(
+                f"each call changes {read[0]}, which the loss reads, but workers run no Python, so the loss would always see the "
+                f"same value; remove that change{line or ''}"
+            )
         if state != drawn():
             self._check_draws(drawn)
         if line is not None:
             raise InvalidJob(
-                "two calls with the same records compute different losses, so the module or the loss keeps state, or draws other "
-                f"random numbers than those of torch.rand, randn, randint and bernoulli; workers can do neither{line}"
+                "two calls with the same records compute different losses, which workers cannot reproduce. Either the module or "
+                "the loss keeps state between calls, or it draws random numbers with a function other than torch.rand, randn, "
+                f"randint and bernoulli{line}"
             )
 
         names = sorted({variable.name for variable in changed if _is_figure(variable)})
         if names and samples_metrics():
             warn(f"training_step changes {', '.join(names[:5])}, but workers run no Python, so the value covers only a few sample batches of each epoch")
         elif names:
-            true = remedy('epoch.metrics["train_loss"] in on_epoch, and in the metrics of the result', trainer="the Trainer's log")
+            true = remedy('epoch.metrics["train_loss"] in on_epoch, or from the metrics of the result', trainer="the Trainer's log")
             warn(
                 f"each call changes {', '.join(names[:5])}, but workers run no Python, so the value covers only fit's sample of "
-                f"{len(self._batch[0])} records, and no step of the training; the true loss is in {true}, "
-                f"and a learning rate that follows such a counter belongs in {remedy('scheduler=', trainer='optimizers=')}"
+                f"{len(self._batch[0])} records, and is not updated during the training. Read the real training loss from "
+                f"{true}. If the learning rate depends on such a counter, pass the schedule in "
+                f"{remedy('scheduler=', trainer='optimizers=')}"
             )
         return [variable for variable in changed if _is_figure(variable)]
 
@@ -177,12 +187,16 @@ class Trials:
         if stacks and not harmful and self._tried(repeats=_DRAWS) is not None:  # as through a flag that a function sets
             harmful = stacks
         if stacks and not harmful:
-            warn(f"workers run no Python, so the code that depends on this random number runs only in the trial calls of fit, and not during the training{quote(stacks[0][0])}")
+            warn(
+                "workers run no Python, so the code that depends on this random number runs only while fit traces the module, "
+                f"and not during the training{quote(stacks[0][0])}"
+            )
             return
 
         raise InvalidJob(
-            "the module or the loss draws from random or numpy.random, or from a generator of theirs, which workers cannot do; draw in "
-            f"the dataset or the collate_fn, or use torch.rand with a number for each record{quote(harmful[0][0]) if any(harmful[:1]) else ''}"
+            "the module or the loss draws from random or numpy.random, or from one of their generators, which workers cannot do. "
+            "Draw the random numbers in the dataset or the collate_fn, or use torch.rand to draw one for each "
+            f"record{quote(harmful[0][0]) if any(harmful[:1]) else ''}"
         )
 
     def _check_metrics(self) -> None:
@@ -192,9 +206,9 @@ class Trials:
             if (line := self._tried(metrics.scaled(factor), suppress(*_REJECTIONS))) is not None:
                 reads = metrics.dropped()
                 raise InvalidJob(
-                    "the loss differs if a tensor that the step reads into Python has another value, so control flow or a factor "
-                    "depends on the data; keep it a tensor, and use torch.where"
-                    f"{quote(reads[0]) if len(reads) == 1 else ''}{line}"
+                    "the step converts a tensor to a Python value, as item() does, and the loss differs if that value changes. "
+                    "Control flow or a factor therefore depends on the data, which workers cannot reproduce. Keep the value as "
+                    f"a tensor, and use torch.where for conditions{quote(reads[0]) if len(reads) == 1 else ''}{line}"
                 )
 
 
@@ -258,7 +272,7 @@ def explain_branch(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Te
     """Raise the real cause if a line that has failed the capture reads a random number, and not the data."""
     if line in Trials(step, batch, tensors).trace().coin_flips:
         raise InvalidJob(
-            "a random number decides what the whole batch computes, as in LayerDrop, but a job runs the same layers in every step; "
-            "turn that off, in transformers with layerdrop=0 (for speech also apply_spec_augment=False), or draw a number for each "
-            "record and use torch.where" + line
+            "a random number decides what the whole batch computes, as in LayerDrop, but a job runs the same layers in "
+            "every step; turn that off, or draw a number for each record and use torch.where. In transformers, turn it "
+            "off with layerdrop=0, and for speech models also set apply_spec_augment=False" + line
         ) from None

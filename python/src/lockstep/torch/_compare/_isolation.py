@@ -111,7 +111,7 @@ def _answer(trial: Callable[[], str | None], pipe: int) -> tuple[str, str | None
     except Refusal as refusal:
         return "refusal", str(refusal)
     except (Exception, SystemExit) as error:  # noqa: BLE001 - from the user's code
-        return "failure", f"the step fails in a process without files and connections: {error!r}"[:500]
+        return "failure", f"the step fails in the test process, which has no access to files or the network: {error!r}"[:500]
 
 
 def _cut_off(kept: int) -> None:

@@ -47,7 +47,7 @@ def compare(
         return
     message = (
         f"with {', '.join(filter(_NUMERICAL.match, settings))}, the gradient for a sample of the records differs from PyTorch's "
-        f"by {error:.0%}, most in {max(errors, key=errors.__getitem__)}"
+        f"by {error:.0%}, and the largest difference is in {max(errors, key=errors.__getitem__)}"
     )
     remedy = 'overrides={"precision": "float32"} trains as PyTorch does'
     if any(setting.startswith(("loss", "data")) for setting in settings):

@@ -81,10 +81,14 @@ def check_padding(step: Step, data: Splits, sampler: Sampler, count: int, tensor
             places, held = list(data.layout.axes), " and ".join(list(data.arrays)[1:])
             how = ", ".join(f"{describe(places[i])} to {list(data.train.shapes[i])} with {data.padding[i]}" for i in short)
             error = ReadsPadding(
-                f"{data.arrays[split].what}: the batches differ in length, so the job would pad the records of {how}, but then {difference}; "
-                "mask the padding in the module and the loss, or let the collate_fn pad all batches to one length"
+                f"{data.arrays[split].what}: the batches differ in length, so the job would pad {how}. That padding changes the "
+                f"result: {difference}. To fix this, mask the padding in the module and the loss, or let the collate_fn pad all "
+                "batches to one length"
                 + (f". If the records grow with the epochs, as in progressive resizing, change their size in {in_callback()}" if data.preview else "")
-                + (held and f". All splits get one shape; on_epoch can evaluate {held} data of another shape")
+                + (held and (
+                    f". Training, validation and test data are all padded to the same shape; to evaluate {held} data of another "
+                    "shape, do so in on_epoch"
+                ))
             )
             error.by_noise = level != 0.5
             raise error
@@ -96,8 +100,9 @@ def compare(got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str
     sizes = _sizes(want)
     if not all(math.isfinite(sizes[name]) for name in (_LOSS, *trained)):
         raise InvalidJob(
-            f"PyTorch's loss or gradients for {len(batch[0])} of the records are not finite; check data and module. "
-            "A random mask may be empty in this comparison, so draw it in the collate_fn"
+            f"PyTorch's loss or gradients for {len(batch[0])} of the records are not finite (NaN or inf); check the data and the "
+            "module. If the step draws a random mask, that mask may be empty during this check, so draw it in the collate_fn "
+            "instead"
         )
     if not max(sizes[name] for name in trained):
         warn(f"the job could not be compared with PyTorch, because the gradient for a sample of {len(batch[0])} records is 0")
@@ -143,8 +148,9 @@ def _warn_of_underflow(step: Step, batch: Sequence[Tensor], tensors: Mapping[str
     for name, mask in lost.items():
         if (fraction := (mask & torch.isclose(other[name], want.tensors[name], 0.01, 0)).float().mean()) >= _MAX_LOST:
             warn(
-                f"{fraction:.0%} of the gradient of {name} is too small, relative to the rest, for exact summation, so those weights may not learn; "
-                f'{advice}. With overrides={{"arithmetic": "fast"}} there is no such limit, but the weights then depend on the number of workers'
+                f"{fraction:.0%} of the gradient of {name} is too small, relative to the rest, for lockstep's exact summation of "
+                f'gradients, so those weights may not learn; {advice}. With overrides={{"arithmetic": "fast"}} there is no such '
+                "limit, but the weights then depend on the number of workers"
             )
             return
 
@@ -163,6 +169,7 @@ def _compare_inference(got: float, step: Step, batch: Sequence[Tensor]) -> None:
         want = math.nan
     if not math.isclose(got, want, rel_tol=10 * _TOLERANCE, abs_tol=_FLOOR):
         warn(
-            "in eval mode the module does more than turn off dropout and use running statistics; training is not affected, "
-            "but the job's test metrics and predictions are those of the training graph, so evaluate the module itself"
+            "in eval mode the module does more than turn off dropout and use running statistics. Training is not affected, but "
+            "the job's test metrics and predictions ignore that extra behavior. To get correct results, evaluate the module in "
+            "PyTorch"
         )

@@ -70,8 +70,8 @@ class Arrays:
         for i, ((name, path), x, like) in enumerate(zip(self.files.items(), batch, self.first, strict=True)):
             if (x.dtype, x.dim()) != (like.dtype, like.dim()) or not (ragged or x.shape[1:] == like.shape[1:]):
                 raise InvalidJob(
-                    f"{self.what}: a record from number {self.records} on has other shapes or types than the first; "
-                    "pad sequences, and resize images"
+                    f"{self.what}: record {self.records} or a later one has other shapes or types than the first record; pad "
+                    "sequences and resize images, so that all records match"
                 )
             self.shapes[i], array = tuple(map(max, self.shapes[i], x.shape[1:], strict=True)), stored(x)
             with path.open("ab") as file:

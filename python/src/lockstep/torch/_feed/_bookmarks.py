@@ -69,8 +69,9 @@ class Bookmarks:
         if self._expected and self._expected.checksums != mark.checksums:
             self.remove()
             raise Error(
-                f"data: gives another batch for step {step + 1} than before, so the data have changed, or the loader depends on its earlier epochs; "
-                "run the script again, which then reads the earlier epochs too"
+                f"data: the loader gives another batch for step {step + 1} than it did before. Either the data have changed, or "
+                "the loader depends on its earlier epochs. Please run the script again; fit will then replay the earlier epochs "
+                "too"
             )
         self._expected = None
 

@@ -107,7 +107,10 @@ class Feeder:
         """
         self._stream.compare(rewind=False)
         if self._stream.bookmarks.distrusts_earlier and self._stream.position < self._position(steps):
-            warn("the model was trained on the batches of an earlier call, which this machine cannot compare; if the data have changed, add fresh=True")
+            warn(
+                "the model was trained on the batches of an earlier call of fit, and this machine cannot check that they match "
+                "your current data; if the data have changed, add fresh=True"
+            )
 
     def finish(self, steps: int) -> None:
         """Clean up after the last job, which has succeeded with some steps."""
@@ -159,7 +162,7 @@ class Feeder:
 
         try:
             if doubts and self._stream.ends_pass() != (self._next + 1 == self._per_epoch):
-                raise Misfit(f"data: a pass over the loader does not take the expected {self._per_epoch} steps")
+                raise Misfit(f"data: an epoch of the loader does not have the expected {self._per_epoch} steps")
             return self._arrays([list(map(stored, piece)) for piece in pieces])
         except Misfit as misfit:
             if self._next < self._needed:  # it did fit in the earlier call
@@ -174,7 +177,7 @@ class Feeder:
         self._go_to(self._next - len(self._parts))
         self._end = self._next
 
-        effect = "another job continues the training" if self._end < self._preview.script_steps() else "the training ends"
+        effect = "a new job continues the training" if self._end < self._preview.script_steps() else "the training ends"
         say(f"lockstep: {misfit}, so {effect} after step {self._shown(self._end)}")
 
     def _seek(self, step: int) -> None:
@@ -186,7 +189,11 @@ class Feeder:
 
     def _check_pass(self, steps: int) -> None:
         if self._by_passes and steps != self._per_epoch:
-            warn(f"data: a pass takes {steps} steps, but an epoch of the job has {self._per_epoch}; each epoch goes on with the next batch")
+            warn(
+                f"data: the loader ended after {steps} steps, but the job counts {self._per_epoch} steps as one epoch. From now "
+                "on, the job's epochs do not line up with the loader's: each epoch starts at the batch where the previous one "
+                "stopped"
+            )
             self._by_passes = False
 
 

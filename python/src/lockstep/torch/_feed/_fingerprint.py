@@ -20,8 +20,8 @@ from lockstep.torch._feed._layout import checksums
 def changed_data(step: int) -> Error:
     """Return the error for a step, counted from 0, that differs from an earlier call's."""
     return Error(
-        f"data: step {step + 1} differs from that of an earlier call that did not finish, so that training cannot be continued; "
-        "add fresh=True to start over with the present data, or restore the old data"
+        f"data: step {step + 1} differs from the same step of an earlier, unfinished call of fit, so that training cannot be "
+        "continued; add fresh=True to start over with the present data, or restore the old data"
     )
 
 

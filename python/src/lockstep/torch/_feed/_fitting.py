@@ -31,7 +31,7 @@ class Fitting:
         """Pad and join the pieces of a step."""
         size = records_of(step)
         if size > self._data.batch_size or (self._sizes and size not in self._sizes):
-            raise Misfit(f"data: a batch has {size} records, unlike the first ones")
+            raise Misfit(f"data: a batch has {size} records, which differs from the size of the first batches")
         for piece in step:
             self._check_shapes(piece)
         if self._constants != self._data.layout.constants():
@@ -49,7 +49,10 @@ class Fitting:
         train, narrowest = self._data.train, self._data.narrowest["train"]
         for place, x, shape, dtype in zip(self._places, piece, train.shapes, self._dtypes, strict=True):
             if (x.dtype, x.ndim) != (dtype, 1 + len(shape)):
-                raise InvalidJob(f"data: {place} has other axes or another type than in the first batch; give all batches the same structure")
+                raise InvalidJob(
+                    f"data: {place} has a different number of axes or a different dtype than in the first batch; give all "
+                    "batches the same structure"
+                )
             if any(have > room for have, room in zip(x.shape[1:], shape, strict=True)):
                 raise Misfit(f"data: {place} has records of shape {list(x.shape[1:])}, but the first batches had at most {list(shape)}")
 

@@ -100,7 +100,7 @@ def load(path: Path) -> Any:
     try:
         return torch.load(path, weights_only=True)
     except Exception as error:
-        raise Error(f"cannot read the checkpoint {path}; fresh=True starts from the beginning") from error
+        raise Error(f"cannot read the checkpoint {path}; pass fresh=True to start from the beginning") from error
 
 
 def expire(store: Path) -> None:

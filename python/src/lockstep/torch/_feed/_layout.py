@@ -63,9 +63,9 @@ class _Absent:
 
     def _refuse(self, *_: Any, **__: Any) -> NoReturn:
         raise InvalidJob(
-            f"the step reads {describe(self._place)}, which is not a tensor with a row for each record; "
-            "let the dataset or the collate_fn make it one: pad targets of different lengths and add a mask, or repeat a number with "
-            f"torch.full([len(x)], value); a loss that it weights then needs reduction='none'{present_line()}"
+            f"the step reads {describe(self._place)}, which is not a tensor with a row for each record. Convert it to such a "
+            "tensor in the dataset or the collate_fn: pad targets of different lengths and add a mask, or repeat a number with "
+            f"torch.full([len(x)], value). If the value weights a loss, give that loss reduction='none'{present_line()}"
         )
 
     def __getattr__(self, name: str) -> NoReturn:
@@ -155,8 +155,8 @@ class Layout:
         tensors = [found[at].movedim(axis, 0) if axis else found[at] for at, axis in self.axes.items()]
         if len({len(x) for x in tensors}) != 1:
             raise InvalidJob(
-                f"{what}: a batch needs tensors with a row for each record; let the collate_fn stack or pad them, "
-                "and convert NumPy arrays with torch.as_tensor"
+                f"{what}: a batch has no tensors with a row for each record; let the collate_fn stack or pad the records, and "
+                "convert NumPy arrays with torch.as_tensor"
             )
         return tensors
 

@@ -145,12 +145,18 @@ def _unwrapped(loader: Any, what: str) -> Any:
     if (replicas := max(getattr(x, "num_replicas", None) or 1 for x in parts_of(loader))) == 1:
         return loader
     if (type(loader), type(batcher), type(sampler)) != (DataLoader, torch_data.BatchSampler, DistributedSampler):
-        raise InvalidJob(f"{what}: its sampler has the records of one of {replicas} processes; create it with num_replicas=1")
+        raise InvalidJob(
+            f"{what}: its sampler yields only the records of one of {replicas} processes, but fit needs all records; create the "
+            "sampler with num_replicas=1"
+        )
     whole = DistributedSampler[int](sampler.dataset, 1, 0, sampler.shuffle, sampler.seed)
     whole.set_epoch(sampler.epoch)
     size = replicas * batcher.batch_size
     if what == "data":
-        warn(f"data has {replicas} replicas, so the loss covers a global batch of {size} records; call fit in only one process")
+        warn(
+            f"data has {replicas} replicas in its distributed sampler, so fit combines their batches into a global batch of "
+            f"{size} records; call fit in only one process"
+        )
     kept = {name: getattr(loader, name) for name in ("collate_fn", "generator", "persistent_workers")}
     return DataLoader(loader.dataset, size, sampler=whole, drop_last=batcher.drop_last, **kept, **worker_options(loader))
 
@@ -273,5 +279,6 @@ def _collated(records: list[Any], what: str) -> Any:
         return default_collate(records)
     except (RuntimeError, TypeError) as error:
         raise InvalidJob(
-            f"{what}: all records must be tensors or numbers of the same shapes; pad sequences, and resize images ({error})"
+            f"{what}: the records cannot be stacked into a batch, because they are not all tensors or numbers of the same "
+            f"shapes; pad sequences, and resize images ({error})"
         ) from None

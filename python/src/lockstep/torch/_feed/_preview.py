@@ -185,7 +185,10 @@ class Preview:
             endless = isinstance(source.loader, Iterator) and not source.batches
             return endless or len(self) >= _LONG_STEPS or self._bytes >= _LONG_BYTES
         if self._bytes > _MAX_BYTES and not self._training.setting("steps"):
-            raise InvalidJob(f"data: the loader has no length, and has not ended after {self._bytes / 1e9:.1f} GB; give steps_per_epoch")
+            raise InvalidJob(
+                f"data: the loader has no length, and has not ended after {self._bytes / 1e9:.1f} GB; pass steps_per_epoch= to "
+                "say how long an epoch is"
+            )
         return False
 
     def _knows_shapes(self) -> bool:

@@ -73,11 +73,14 @@ class Splits:
         self._lists_have_batches = self.batched
         source = self._watching_optimizer(self._source("train", training.splits["train"]))
         if not self.batched and training.batch_size is None:
-            raise TypeError("batch_size: a Dataset needs one; give it, or a DataLoader")
+            raise TypeError(
+                "batch_size is missing, and data is a Dataset, which has no batches; pass batch_size=, or pass a DataLoader as "
+                "data"
+            )
         self.loader = training.splits["train"] if source.loader is None else source.loader  # without its wrappers
         self._pass_batches = source.batches or 0  # of one pass over the data; 0 if unknown
         if training.steps_per_epoch and not self.batched:
-            raise TypeError("steps_per_epoch: needs batches; give a DataLoader in place of the Dataset")
+            raise TypeError("steps_per_epoch cannot be used with a Dataset; pass a DataLoader as data instead")
         self.batch_size = training.setting("global_batch") or source.batch_size or 0  # 0 until the first batch is read
         if not self._read_if_fixed(source, feeding):
             source = source if self.batched else self._batch_dataset()
@@ -138,8 +141,9 @@ class Splits:
                     value, (record, *index) = arrays.not_finite[name]
                     which = f"record {self.indices[record]}" if split == "train" and self.indices is not None else "a record"
                     raise InvalidJob(
-                        f"{arrays.what}: {which} has {'NaN' if math.isnan(value) else value}{f' at {index}' if index else ''} in {describe(place)}, "
-                        "which a job cannot take; replace it before the step, as with torch.nan_to_num in the dataset, or remove the record"
+                        f"{arrays.what}: {which} has {'NaN' if math.isnan(value) else value}{f' at {index}' if index else ''} in "
+                        f"{describe(place)}, which a job cannot train on; replace it before the step, as with torch.nan_to_num "
+                        "in the dataset, or remove the record"
                     )
 
     def permute(self) -> None:
@@ -160,11 +164,20 @@ class Splits:
         length = self._training.steps_per_epoch
         if not length or per_pass in (0, length):
             return
-        meaning = f"counts periods of {length} steps (steps_per_epoch), not passes over the data, which take {per_pass}"
+        meaning = (
+            f"treats {length} steps as one epoch, because steps_per_epoch is set, but reading all of the data takes {per_pass} "
+            "steps"
+        )
         if epochs := self._training.setting("epochs"):
-            warn(f"epochs {meaning}; give steps in its place, {epochs * per_pass} for as many passes")
+            warn(
+                f"epochs={epochs} {meaning}. To train on all of the data {epochs} times, replace epochs={epochs} with "
+                f"steps={epochs * per_pass}"
+            )
         if self._training.scheduler_step == "epoch":
-            warn(f'scheduler_step="epoch" {meaning}; for passes, use "batch" with a LambdaLR of step // {per_pass}')
+            warn(
+                f'scheduler_step="epoch" {meaning}. To change the learning rate only after all of the data was read, use '
+                f'scheduler_step="batch" with a LambdaLR that depends on step // {per_pass}'
+            )
 
     def _source(self, split: str, data: Any) -> Source:
         if not _loader.has_batches(data, in_lists=self._lists_have_batches):
@@ -206,8 +219,13 @@ class Splits:
     def _read_varying(self, source: Source, feeding: Feeding | None) -> None:
         if feeding and (obstacle := feeding.obstacle(self._training, source)):
             if self._training.accumulation:
-                raise InvalidJob(f"to accumulate batches, the loader must run beside the training; remove {obstacle}")
-            self._why_drawn = f". Without {obstacle}, the loader would run beside the training, with no such limit"
+                raise InvalidJob(
+                    f"gradient accumulation needs fit to read from the loader during the training, but {obstacle} prevents that; "
+                    f"remove {obstacle}"
+                )
+            self._why_drawn = (
+                f". Without {obstacle}, fit would read from the loader during the training, and no epoch would be repeated"
+            )
         elif feeding:
             self._feed(source, feeding)
             return
@@ -276,8 +294,8 @@ class Splits:
         records = self._write("train", source, source.any_epoch(0), length or self._training.setting("steps"))
         if length and records != length * self.batch_size:
             raise _Uneven(
-                f"steps_per_epoch: needs {length * self.batch_size} records, but the batches of data give {records}; "
-                "give enough batches of one size that divides batch_size"
+                f"steps_per_epoch: an epoch needs {length * self.batch_size} records, but the batches of data give {records}. "
+                "Make the loader yield enough batches, all of the same size, and choose a size that divides batch_size"
             )
         per_epoch, size = self.steps_per_epoch(), self.arrays["train"].size()
         epochs = math.ceil(self._training.total_steps(per_epoch) / per_epoch)
@@ -285,11 +303,16 @@ class Splits:
         least = min(epochs, math.ceil(self._pass_records(source) / records) or epochs) if length else 1
         draws = min(epochs, self._training.draws or max(least, _DRAWN_BYTES // max(size, 1)))
         if draws < least:
-            warn(f"draws={draws} repeats the first {draws * records} records, and leaves out the others; draws={least} reads them")
+            warn(
+                f"draws={draws} repeats the first {draws * records} records throughout the training, and never uses the others; "
+                f"pass draws={least} to use them too"
+            )
         elif draws < epochs and not self._training.draws:
             warn(
-                f"data may differ from epoch to epoch, but only {draws} of the {epochs} epochs are drawn, and then repeated; "
-                f"draws={epochs} writes all, {epochs * size / 1e9:.0f} GB. The field augment of a job needs no space{self._why_drawn}"
+                f"data may differ from epoch to epoch, but only {draws} of the {epochs} epochs are drawn from the loader and "
+                f"saved to disk, and the training repeats them. Pass draws={epochs} to save all epochs, which takes "
+                f"{epochs * size / 1e9:.0f} GB. Alternatively, augment the data with the job's augment field, which needs no "
+                f"disk space{self._why_drawn}"
             )
         self._check_space((draws - 1) * size)
         for epoch in range(1, draws):
@@ -350,12 +373,14 @@ class Splits:
         if self._training.loss is not None:
             if not self.layout.is_tuple():
                 raise InvalidJob(
-                    "data: with loss, a record must be a tuple of tensors or numbers: the inputs of the module, and last the target; "
-                    "for other batches give step, a function from a batch to its loss"
+                    "data: the records do not have the form that loss= needs, which is a tuple of tensors or numbers with the "
+                    "module's inputs first and the target last; for other batches, pass step=, a function from a batch to its "
+                    "loss"
                 )
             if len(names) < 2:
                 raise InvalidJob(
-                    "data: with loss, a record needs an input and a target; give step, a function from a batch to its loss"
+                    "data: the records do not have both an input and a target, which loss= needs; instead of loss=, pass step=, "
+                    "a function from a batch to its loss"
                 )
             names = ["x", "y"] if len(names) == 2 else [*names[:-1], "y"]
         self.arrays[split] = Arrays(self._folder / split, names, _what(split))
@@ -366,8 +391,9 @@ class Splits:
         self.batch_size = self.batch_size or size
         if not 0 < sizes[-1] <= size or sizes[-2:-1] not in ([], [size]):
             raise _Uneven(
-                f"data: has batches of {' and '.join(map(str, sorted({size, *sizes})))} records, but of a written epoch only the last "
-                f"may be short; {drop_last()} or a sampler with one batch size, and a collate_fn that gives one row for each record"
+                f"data: has batches of {' and '.join(map(str, sorted({size, *sizes})))} records, but when fit saves an epoch to "
+                f"disk, only its last batch may be smaller than the others; {drop_last()} or a sampler with one batch size, and "
+                "a collate_fn that gives one row for each record"
                 + self._why_drawn
             )
 
@@ -387,14 +413,15 @@ class Splits:
         self._check_space(size // max(records, 1) * sizes[-1] * left)
         wanted = split == "train" and (self._training.setting("steps") or self._training.steps_per_epoch or self._training.draws)
         if source.draw and not source.batches and not wanted and size > _DRAWN_BYTES:
-            remedy = "give steps if it is endless, and otherwise draws" if split == "train" else "limit it with itertools.islice"
+            for_training = "if it is endless, pass steps=; otherwise pass draws=, the number of epochs to save to disk"
+            remedy = for_training if split == "train" else "limit it with itertools.islice"
             raise InvalidJob(f"{_what(split)}: has no length, and has not ended after {size / 1e9:.1f} GB; {remedy}")
 
     def _check_space(self, size: int) -> None:
         if size > (free := shutil.disk_usage(self._folder).free):
             raise InvalidJob(
-                f"the data need {size / 1e9:.1f} GB, but {self._folder.parent} has {free / 1e9:.1f} GB free; "
-                "limit them with steps or draws, or set TMPDIR to a larger disk"
+                f"the data need {size / 1e9:.1f} GB of temporary disk space, but {self._folder.parent} has {free / 1e9:.1f} GB "
+                "free; limit them with steps or draws, or set TMPDIR to a larger disk"
             )
 
     def _usual_padding(self, name: str) -> float:
@@ -410,7 +437,7 @@ class Splits:
         shapes = self.train.shapes
         for split, arrays in self.arrays.items():
             if list(map(len, arrays.shapes)) != list(map(len, shapes)) or (not self.batched and arrays.shapes != shapes):
-                raise InvalidJob(f"{split}: its records have other shapes than those of data")
+                raise InvalidJob(f"{split}: its records have other shapes than those of the training data")
             shapes = [tuple(map(max, a, b, strict=True)) for a, b in zip(shapes, arrays.shapes, strict=True)]
         for arrays in self.arrays.values():
             self._check_space(arrays.growth(shapes))

@@ -185,6 +185,6 @@ def records_of(step: list[list[Any]]) -> int:
 
 def _ended(steps: int) -> str:
     if not steps:
-        return "data: has no records, or no whole batch"
+        return "data: has no records, or too few for one whole batch"
     advice = remedy(f"give a DataLoader, which can be read again, or steps={steps}", trainer="give a dataset that can be read again, or lower max_steps")
     return f"data: has ended after {steps} steps, and its next epoch has 0 records; {advice}"

@@ -219,7 +219,10 @@ def _loader_of(trainer: Any) -> tuple[Any, tuple[int, int]]:
     if any(isinstance(x, Iterator) for x in combined.flattened):
         raise InvalidJob("the training batches come from an iterator, but fit must read the first ones twice; put them into an IterableDataset")
     if trainer.accumulate_grad_batches > 1 and not getattr(loader, "batch_size", None):
-        raise InvalidJob(f"to accumulate batches, a job needs one DataLoader with a batch_size; {UNACCUMULATED}")
+        raise InvalidJob(
+            "to accumulate batches, a job needs one DataLoader with a batch_size, but the training data is not such a loader; "
+            f"{UNACCUMULATED}"
+        )
 
     size = last = getattr(loader, "batch_size", None) or 1
     with suppress(TypeError, AttributeError):  # a stream has no length
@@ -250,8 +253,9 @@ def _recorded_scheduler(trainer: Any, *, whole_epochs: bool) -> Any:
     frequent = [x for x in configs if x.interval == "step" and not (x.reduce_on_plateau and x.frequency > 1)]
     if len(frequent) > 1 or any(x not in recordable for x in frequent):
         raise InvalidJob(
-            'a job follows only one scheduler with "interval": "step", which must not need a metric, a frequency or lr_scheduler_step; '
-            'join several with SequentialLR or ChainedScheduler, use a LambdaLR, or set "interval": "epoch"'
+            'the schedulers of configure_optimizers are not supported: a job follows only one scheduler with "interval": "step", '
+            "and that scheduler must not use a metric, a frequency or lr_scheduler_step. Combine several schedulers with "
+            'SequentialLR or ChainedScheduler, use a LambdaLR, or set "interval": "epoch"'
         )
 
     if frequent:
@@ -275,15 +279,22 @@ def _intervals(trainer: Any, per_epoch: int) -> list[int]:
         steps, rest = divmod(batches, trainer.accumulate_grad_batches)
         if rest or (is_global and per_epoch and trainer.num_training_batches % trainer.accumulate_grad_batches):
             if name != "val_check_interval" or not per_epoch:
-                raise InvalidJob(f"{name} ends within an update, where a job cannot wait; {UNACCUMULATED}")
-            warn(f"{name} ends within an update, so the job must wait after every step, which is slow; to avoid that, {UNACCUMULATED}")
+                raise InvalidJob(
+                    f"{name} ends within an update, between batches whose gradients are accumulated, and a job cannot pause "
+                    f"there; {UNACCUMULATED}"
+                )
+            warn(
+                f"{name} ends within an update, between batches whose gradients are accumulated, so the job must pause after "
+                f"every step, which is slow; to avoid that, {UNACCUMULATED}"
+            )
             found.append(1)
             continue
 
         found.append(steps if is_global else math.gcd(steps, per_epoch) if per_epoch else 1)
         if found[-1] < steps:
             warn(
-                f"{name} does not divide an epoch, so the job must wait every {found[-1]} steps, which is slow; use a number of batches "
-                f"that divides {trainer.num_training_batches}, or count them across epochs with check_val_every_n_epoch=None"
+                f"{name} does not divide an epoch, so the job must wait every {found[-1]} steps for this script, which is slow; "
+                f"use a number of batches that divides {trainer.num_training_batches}, or count them across epochs with "
+                "check_val_every_n_epoch=None"
             )
     return sorted(set(filter(None, found)))

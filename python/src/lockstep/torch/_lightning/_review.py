@@ -73,7 +73,7 @@ def check_trainer(trainer: Any) -> None:
     version = sys.modules[next(package_of(kind) for kind in type(trainer).__mro__ if package_of(kind) in LIGHTNING)].__version__
     if not OLDEST_LIGHTNING <= minor(version) < (3,):
         oldest = ".".join(map(str, OLDEST_LIGHTNING))
-        raise InvalidJob(f"fit does not know the Trainer of Lightning {version}; run pip install 'lightning>={oldest},<3'")
+        raise InvalidJob(f"fit does not support the Trainer of Lightning {version}; run pip install 'lightning>={oldest},<3'")
 
     if trainer.strategy.root_device.type != "cpu":
         raise InvalidJob(f'the Trainer would move the module to {trainer.strategy.root_device}; pass accelerator="cpu" to the Trainer')
@@ -85,9 +85,12 @@ def check_trainer(trainer: Any) -> None:
     if trainer.precision not in PRECISIONS:
         raise InvalidJob(f'precision="{trainer.precision}" is not supported, because a job has float32 weights; use "32-true" or "bf16-mixed"')
     if trainer.reload_dataloaders_every_n_epochs:
-        raise InvalidJob("a job keeps one loader; remove reload_dataloaders_every_n_epochs, and change the dataset in on_train_epoch_start")
+        raise InvalidJob(
+            "reload_dataloaders_every_n_epochs is not supported, because a job keeps one loader; remove it, and change the "
+            "dataset in on_train_epoch_start"
+        )
     if getattr(trainer, "_val_check_time_interval", None) is not None:
-        raise InvalidJob("a job cannot validate after a duration; give val_check_interval as a number of batches")
+        raise InvalidJob("val_check_interval is a duration, which fit does not support; give it as a number of batches")
 
 
 def check_hooks(trainer: Any) -> None:
@@ -136,7 +139,10 @@ def check_monitors(trainer: Any, sampled: Sequence[str]) -> None:
 def check_accumulation(network: Network) -> None:
     """Refuse a network in which the records of an accumulated batch affect each other. A job would mix the whole update."""
     if network.normalizes_batch:
-        raise InvalidJob(f"batch normalization covers each accumulated batch on its own in Lightning, but the whole update in a job; {UNACCUMULATED}")
+        raise InvalidJob(
+            "batch normalization is not supported with gradient accumulation, because Lightning normalizes each batch on its "
+            f"own, but a job would normalize all accumulated batches together; {UNACCUMULATED}"
+        )
     if network.mixes_records:
         raise InvalidJob(
             "the loss is not one mean or one sum over the records, as with a Dice loss or a masked mean that is added to another mean. "

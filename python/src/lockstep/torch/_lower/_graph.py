@@ -198,7 +198,7 @@ def in_rows(x: Tensor) -> Layer:
 def gathered(x: Tensor, index: Tensor) -> Traced:
     """Return x.flatten()[index], and 0 where the index is -1."""
     if x.numel() > MAX_INDEX:
-        raise Unsupported(f"picks from more than {MAX_INDEX} elements of one record")
+        raise Unsupported(f"indexes into more than {MAX_INDEX} elements of one record, which is not supported")
     return Traced(
         Layer("gather", [stored(x, [x.numel()]), stored(index, [index.numel()])], [index.numel()]), index.shape, x.dtype
     )

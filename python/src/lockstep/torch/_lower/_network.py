@@ -124,7 +124,10 @@ class Network:
 
         parts = [arrays[name].reshape(len(arrays[name]), -1) for name in self._targets]
         if any(x.dtype.kind in "iu" and max(int(x.max()), -int(x.min())) > MAX_INDEX for x in parts):
-            raise InvalidJob(f"the loss reads integers above {MAX_INDEX}, which float32 cannot hold; number them from 0")
+            raise InvalidJob(
+                f"the loss reads integers above {MAX_INDEX}, which float32 cannot hold exactly; if they are IDs, renumber them "
+                "from 0"
+            )
 
         target = np.concatenate(parts, 1, dtype="<f4")
         if self._labels and (source := source_of(self._labels)):
@@ -166,8 +169,8 @@ def _whole_fields(loss: Whole, random: bool) -> dict[str, Any]:
     fields = {"layers": layers(loss.features), "batch": [{"records": n, "layers": layers(last)} for n, last in loss.losses.items()]}
     if (size := len(json.dumps(fields))) > _MAX_LOSS_BYTES:
         raise InvalidJob(
-            f"the operations, masks and indices of the loss take {size} bytes, but a job has room for {_MAX_LOSS_BYTES}; "
-            "avoid loops over the records, use masked_fill in place of x[mask], or use smaller batches"
+            f"the loss is too large for a job: its operations, masks and indices take {size} bytes, and the limit is "
+            f"{_MAX_LOSS_BYTES}; avoid loops over the records, use masked_fill in place of x[mask], or use smaller batches"
         )
     return fields
 

@@ -104,5 +104,8 @@ class Tail:
                 if is_size(node) and not isinstance(count, int):
                     values[node] = count ** degree(node.meta["val"]) * values[node]
         if not isinstance(loss := values[self._result], Traced) or not loss.layer.differentiable:
-            raise InvalidJob(f"the loss of a batch depends on no parameter that the optimizer trains; if the last is too short, {drop_last()}")
+            raise InvalidJob(
+                "the loss of a batch depends on no parameter that the optimizer trains; if this happens because the last batch "
+                f"is too small, {drop_last()}"
+            )
         return stored(loss, [1])

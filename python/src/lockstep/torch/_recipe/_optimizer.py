@@ -54,11 +54,17 @@ class Optimizer:
     ) -> None:
         optimizer = schedule.optimizer
         if schedule.scheduler is None and not (scheduled or changed) and any("initial_lr" in group for group in optimizer.param_groups):
-            raise InvalidJob("optimizer: it has an LRScheduler; pass that as scheduler=, or step it in on_epoch")
+            raise InvalidJob(
+                "optimizer: it has an LRScheduler that fit was not given; pass the scheduler as scheduler=, or call its step() "
+                "in on_epoch"
+            )
         groups = [_group(schedule, index, scheduled, changed) for index in range(len(optimizer.param_groups))]
         shared = [(group.kind, {name: v for name, v in group.settings.items() if name not in _PER_GROUP}) for group in groups]
         if differing := [own for own in shared if own != shared[0]]:
-            raise InvalidJob(f"optimizer: parameter groups must agree in these settings, but they are {shared[0]} and {differing[0]}")
+            raise InvalidJob(
+                f"optimizer: its parameter groups differ in settings that must agree across all groups: {shared[0]} and "
+                f"{differing[0]}"
+            )
         self._schedule, self._all_groups = schedule, groups
         self._lr = 0.0  # of the job, after fields
         self._group_of = {id(p): own for own, group in zip(groups, optimizer.param_groups, strict=True) for p in group["params"]}
@@ -154,7 +160,9 @@ def _group(schedule: Schedule, index: int, scheduled: bool, changed: bool) -> _G
     values = schedule.of_group(index)
     (lr, high), low = values.max(axis=0), values[:, 1].min()
     if low < high and not 0 < low < high < 1:
-        raise InvalidJob(f"scheduler: it moves the momentum from {low} to {high}; keep that above 0 and below 1")
+        raise InvalidJob(
+            f"scheduler: it moves the momentum from {low} to {high}, which is out of range; keep the momentum above 0 and below 1"
+        )
 
     if not lr and schedule.peaks[index]:  # the group only pauses in this job, and must still update its moments
         lr = schedule.peaks[index]

@@ -66,7 +66,7 @@ class Schedule:
         self.peaks = [*peaks, *self._values[:, len(peaks) :, 0].max(axis=0).tolist()]  # a callback may have added groups
         self._first = [(x, _copied(x)) for x in (*self.optimizer.param_groups, *_attributes(self.scheduler))]
         if lengths := _lengths(self.scheduler) - {None, len(self._values)}:
-            joined = "if your loop accumulated gradients, give the records of one update as batch_size="
+            joined = "if your own loop accumulated gradients, set batch_size= to the number of records per optimizer step"
             advice = remedy(joined, trainer=joined, lightning="to complete the schedule, give it trainer.estimated_stepping_batches")
             warn(f"scheduler: it is made for {lengths.pop()} steps, but the job steps it {len(self._values)} times; {advice}")
 
@@ -124,7 +124,10 @@ class Schedule:
             return
 
         if not np.allclose(rates, self._values[first:last, :, 0], rtol=1e-6, atol=0):
-            warn("scheduler: it now gives other rates than the job has used, which were recorded before training; let it depend only on the step")
+            warn(
+                "scheduler: it now gives other rates than those that fit recorded before the training, and the job has used the "
+                "recorded ones. Make the learning rate depend only on the step"
+            )
 
     @contextmanager
     def ahead(self, steps: int) -> Iterator[None]:
@@ -157,7 +160,10 @@ def as_scheduler(scheduler: Any, optimizer: Any) -> Any:
 
     optimizer = plain_optimizer(optimizer)
     if len({float(group["lr"]) for group in optimizer.param_groups}) > 1:
-        warn("scheduler: the parameter groups have different rates, but the function gives all of them the same; a LambdaLR keeps their ratios")
+        warn(
+            "scheduler: the parameter groups have different rates, but your scheduler function gives all of them the same "
+            "learning rate; use a LambdaLR to keep their ratios"
+        )
     return RateFunction(optimizer, scheduler)
 
 
@@ -247,7 +253,8 @@ def _interval(scheduler: Any, interval: str | None, steps: int, steps_per_epoch:
     if steps_per_epoch == 1 or isinstance(scheduler, RateFunction) or _lengths(scheduler) == {steps}:
         return "batch"
     raise InvalidJob(
-        f'scheduler: {type(scheduler).__name__} does not say when your loop calls its step(); add scheduler_step="batch" or scheduler_step="epoch"'
+        f"scheduler: {type(scheduler).__name__} does not say when your loop calls its step(), so fit cannot tell whether that is "
+        'after each batch or each epoch; add scheduler_step="batch" or scheduler_step="epoch"'
     )
 
 
@@ -301,7 +308,10 @@ def _record(scheduler: Any, optimizer: optim.Optimizer, calls: int) -> Curve:
             except Exception as error:
                 raise InvalidJob(f"scheduler: call {call} of {calls} of its step() fails with {error!r}; check its length and scheduler_step") from error
             if fixed() != first:
-                raise InvalidJob("scheduler: it changes other settings than the rate and the momentum, which a job cannot do; keep those constant")
+                raise InvalidJob(
+                    "scheduler: it changes other settings than the rate and the momentum, which a job cannot do; keep the other "
+                    "settings constant"
+                )
     values[(values < 0) & (values > -1e-12)] = 0  # by rounding
     if len(wrong := np.argwhere(~np.isfinite(values) | (values < 0))):
         raise InvalidJob(f"scheduler: after {wrong[0, 0]} of {calls} calls it gives the invalid value {values[tuple(wrong[0])]}; check its length and scheduler_step")

@@ -111,8 +111,9 @@ class State:
         """Drop a state that belongs to earlier weights."""
         self._optimizer.state.clear()
         warn(
-            "the optimizer's state, such as momentum, did not come back from the job, so further training starts without it; "
-            "it is lost with unfinished=True, with local steps that restart it, if another call has collected it, and if the cluster could not keep or deliver it"
+            "the optimizer's state, such as momentum, did not come back from the job, so further training starts without it. "
+            "This happens if you pass unfinished=True, if the job uses local steps that reset the state, if another call of fit "
+            "has already fetched it, or if the cluster could not keep or deliver it"
         )
 
     def finish(self, steps: int) -> None:

@@ -43,7 +43,8 @@ def update_size(trainer: Any, loader: Any) -> int | None:
     size = trainer.args.train_batch_size if rebalances else getattr(sampler, "batch_size", None)
     if not size or examine(loader).axes == {}:
         raise InvalidJob(
-            f"to accumulate batches, a job needs a loader with a batch_size and one row for each record; {without_accumulation(trainer)}"
+            "to accumulate batches, a job needs a loader with a batch_size and one row for each record, but the Trainer's loader "
+            f"is not such a loader; {without_accumulation(trainer)}"
         )
     return size * batches
 

@@ -48,7 +48,10 @@ class History:
     def save_checkpoint(self, *args: Any, **options: Any) -> None:
         """Replace Trainer._save_checkpoint."""
         if self._is_overtaken():
-            warn(f"another call has saved later checkpoints in {self._output}, so this one neither saves nor deletes any")
+            warn(
+                f"another call has saved later checkpoints in {self._output}, so this call of fit neither saves nor deletes "
+                "checkpoints"
+            )
             return
 
         self._save(*args, **options)

@@ -57,10 +57,16 @@ def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options
     checkpoint = options.pop("resume_from_checkpoint", None)
     _resuming.check_checkpoint(trainer, checkpoint)
     if checkpoint and _adjusts(options):  # a plan for the rest would begin with a warm-up, and choose another length
-        warn("adjust has no effect with resume_from_checkpoint: the rest of the training keeps the Trainer's batch, rate and length")
+        warn(
+            "adjust has no effect with resume_from_checkpoint: the rest of the training keeps the Trainer's batch size, learning "
+            "rate and number of steps"
+        )
         options = without_adjust(options)
     if checkpoint and options.get("cluster") is not None and (job := interrupted_job(job_name(trainer.model), options["cluster"], options)):
-        say(f"lockstep: the cluster has the unfinished job {job}; unless that began at the same checkpoint, this call leaves it there, and `lockstep cancel {job}` ends it")
+        say(
+            f"lockstep: the cluster has the unfinished job {job}. This call continues that job only if it began at the same "
+            f"checkpoint. Otherwise the job stays on the cluster until you run `lockstep cancel {job}`"
+        )
     if trainer.args.bf16 or trainer.args.fp16:
         options["precision"] = options.get("precision") or "mixed"
     if not options.get("machines"):  # which chooses the lanes
@@ -80,7 +86,10 @@ def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options
             loop.model.save(options["out"])
 
     if loop.model is None:
-        warn(f"the checkpoint has all {trainer.state.max_steps} steps, so no job has run; raise num_train_epochs or max_steps to train further")
+        warn(
+            f"the checkpoint has all {trainer.state.max_steps} steps of the training already, so no job has run; raise "
+            "num_train_epochs or max_steps to train further"
+        )
         return output
     if options.get("out") and trainer.args.load_best_model_at_end and trainer.state.best_global_step not in (None, output.global_step):
         warn("the file given as out= has the weights of the last step; the best ones are in trainer.model, which trainer.save_model writes")
@@ -178,7 +187,10 @@ class _Loop:
                 raise
 
         if self.model._replaced and (args.eval_strategy, args.save_strategy) != ("no", "no"):
-            raise Error("another call has taken over this training, and has its evaluations and checkpoints; take the model from that call")
+            raise Error(
+                "another call has taken over this training, and runs its evaluations and saves its checkpoints; use the model "
+                "that the other call of fit returns"
+            )
         self._reports.end_epoch(self.model._steps, self.model.metrics)
         self._reports.commit()
 

@@ -116,8 +116,9 @@ class Loss:
         copies = self._trial(_copied(dict(batch)), 1)
         if is_same(copies, loss):
             warn(
-                f"gradient_accumulation_steps={batches}: the job takes one mean over an update, and the Trainer one for each batch; "
-                "the results differ only for a short last update, and for batches with unequal numbers or weights of labels"
+                f"gradient_accumulation_steps={batches}: the job takes one mean of the loss over all accumulated batches, "
+                "whereas the Trainer takes a mean for each batch. The results differ only if the last update has fewer records, "
+                "or for batches with unequal numbers or weights of labels"
             )
             return _Formula(batches, counts if is_same(part, loss) else batches)
         if is_same(copies, _COPIES * loss) and is_same(part, loss):

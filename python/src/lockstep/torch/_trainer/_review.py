@@ -87,7 +87,10 @@ def _check_trl(trainer: Any) -> None:
 
     layers = set(getattr(trainer.model.config.get_text_config(), "layer_types", None) or ()) - {"full_attention", "sliding_attention"}
     if layers and args.packing and joins_texts(trainer):
-        raise InvalidJob(f"a job cannot keep packed texts apart in {min(layers)} layers; remove packing, since workers skip the padding")
+        raise InvalidJob(
+            f"a job cannot keep packed texts apart in {min(layers)} layers; remove packing, which is not needed for speed, since "
+            "workers skip the padding"
+        )
 
 
 def unhonored(trainer: Any, loader: Any, switched_off: list[str]) -> Iterator[str]:
@@ -97,9 +100,12 @@ def unhonored(trainer: Any, loader: Any, switched_off: list[str]) -> Iterator[st
         yield f"setting {' or '.join(names)} has no effect on the job"
 
     if length(loader) is None:
-        yield "the dataset has no length, so all steps count as one epoch, unless a pass over it is short"
+        yield "the dataset has no length, so all steps count as one epoch, unless the dataset turns out to be small"
     if args.data_seed is not None:
-        yield "data_seed has no effect on fixed records, which the job shuffles by seed"
+        yield (
+            "data_seed has no effect if the records are the same in every epoch, because the job then shuffles them with the "
+            "argument seed"
+        )
     if args.gradient_accumulation_steps > 1:
         yield from _of_accumulation(trainer, loader)
 
@@ -119,7 +125,10 @@ def _of_accumulation(trainer: Any, loader: Any) -> Iterator[str]:
     if any(isinstance(m, BatchNorm) for m in trainer.model.modules()):
         yield f"batch norm covers the {batches} batches of gradient_accumulation_steps at once, and needs the memory for them"
     if trainer.args.dataloader_drop_last and (length(loader) or 0) % batches:
-        yield "dataloader_drop_last also drops the short last update of fixed, shuffled records, so their epochs end a step earlier"
+        yield (
+            "dataloader_drop_last also drops the last, incomplete group of accumulated batches if the records are shuffled and "
+            "the same in every epoch, so each epoch ends a step earlier"
+        )
 
 
 def is_built_in(callback: object) -> bool:

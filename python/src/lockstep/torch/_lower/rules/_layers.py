@@ -74,7 +74,7 @@ def _addmm(bias: Tensor, a: Tensor, b: Tensor, beta: float = 1, alpha: float = 1
 
 def _embedding(table: Tensor, ids: Tensor, padding: int = -1, by_frequency: bool = False, sparse: bool = False) -> Tensor:
     if by_frequency:
-        raise Unsupported("scales gradients by the frequency of tokens; remove scale_grad_by_freq")
+        raise Unsupported("scales gradients by the frequency of tokens, which is not supported; remove scale_grad_by_freq")
     if tensors := parts_for(ids, weight=table):
         (tokens, dim), source = table.shape, stored(ids, [ids.numel()])
         rows = Traced(Layer("embedding", [source], [ids.numel(), dim], tensors, dim=dim, tokens=tokens), [*ids.shape, dim])
@@ -106,7 +106,9 @@ def _convolution(x: Tensor, weight: Tensor, bias: Tensor | None, *settings: Any)
     out = torch.convolution(_meta(x), _meta(weight), None, *settings).shape
     if rank == 3 or (tensors := parts_for(x, weight=weight)) is None:
         if transposed:
-            raise Unsupported("is transposed, and has three axes or a weight that the module computes, which is not supported")
+            raise Unsupported(
+                "is a transposed convolution that is 3D or has a weight computed in the forward pass, and neither is supported"
+            )
         padded = functional.pad(x, [n for n in reversed(padding) for _ in range(2)])
         starts = product(*(range(0, k * d, d) for k, d in zip(weight.shape[2:], dilation, strict=True)))
         shifts = [
@@ -182,7 +184,7 @@ def _adaptive_avg_pool(rank: int, x: Tensor, out: Shape) -> Tensor:
 
 def _adaptive_max_pool(rank: int, x: Traced, out: Shape) -> tuple[Tensor, None]:
     if any(length % n for length, n in zip(x.shape[-rank:], out, strict=True)):
-        raise Unsupported("is supported only for windows of equal size")
+        raise Unsupported("is supported only for windows of equal size; choose an output size that divides the input size")
     return _pool("max_pool", rank, x, [length // n for length, n in zip(x.shape[-rank:], out, strict=True)], (), 0), None
 
 

@@ -156,7 +156,9 @@ def _index_put(x: Tensor, indices: Indices, new: Tensor, accumulate: bool = Fals
     if len(indices) == 1 and mask is not None and mask.dtype == torch.bool and new.numel() == 1:
         return torch.where(mask.view([*mask.shape, *[1] * (x.dim() - mask.dim())]), x + new if accumulate else new, x)
     if accumulate or any(isinstance(i, Traced) for i in indices):
-        raise Unsupported("writes to places that depend on the data, or adds to them; use torch.where or torch.gather")
+        raise Unsupported(
+            "writes or adds to positions that depend on the data, which is not supported; use torch.where or torch.gather"
+        )
     places = _places(x.shape, indices)
     sources = torch.arange(x.numel())
     sources[places.flatten()] = x.numel() + torch.arange(places.numel())

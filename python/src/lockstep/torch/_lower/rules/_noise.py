@@ -59,7 +59,10 @@ def _choice(shape: Shape, count: int) -> Tensor:
 def _integers(*args: Any, **_: Any) -> Tensor:
     choices, limit = integer_range(args), MAX_INDEX - _MAX_CHOICES
     if not choices or max(choices.stop, 0) - min(choices.start, 0) > limit:
-        raise Unsupported(f"needs bounds that are numbers, at most {limit} from each other and from 0: jobs compute in float32")
+        raise Unsupported(
+            f"has bounds that are not supported. They must be plain numbers that are at most {limit} away from each other and "
+            "from 0, because jobs compute in float32"
+        )
     return _choice(args[0].shape if isinstance(args[0], Tensor) else args[-1], len(choices)) + choices.start
 
 
