@@ -160,7 +160,7 @@ class Trials:
         if names and samples_metrics():
             warn(f"training_step changes {', '.join(names[:5])}, but workers run no Python, so the value covers only a few sample batches of each epoch")
         elif names:
-            true = remedy('epoch.metrics["train_loss"] in on_epoch, or from the metrics of the result', trainer="the Trainer's log")
+            true = remedy('epoch.metrics["train_loss"] in on_epoch, or the metrics of the result', trainer="the Trainer's log")
             warn(
                 f"each call changes {', '.join(names[:5])}, but workers run no Python, so the value covers only fit's sample of "
                 f"{len(self._batch[0])} records, and is not updated during the training. Read the real training loss from "
