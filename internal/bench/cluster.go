@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
-	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -247,7 +246,7 @@ func (t *clusterBench) start(ctx context.Context, r *ClusterResult) error {
 		busy := 0
 		for _, j := range jobs {
 			if j.GetState() != pb.JobState_JOB_STATE_RUNNING {
-				return fmt.Errorf("job %s should be running, but it is %s (%s)", j.GetId(), jobjson.State(j.GetState()), j.GetReason())
+				return fmt.Errorf("job %s should be running, but it is %s (%s)", j.GetId(), j.GetState(), j.GetReason())
 			}
 			busy += len(j.GetMembers())
 		}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
-	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -255,7 +254,7 @@ func (p *recoveryBench) healthy(ctx context.Context) (leader string, err error) 
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			return "", fmt.Errorf("the benchmark stopped waiting for its job to train on all workers with all coordinators alive; the job is %s (%s): %w", jobjson.State(job.GetState()), job.GetReason(), ctx.Err())
+			return "", fmt.Errorf("the benchmark stopped waiting for its job to train on all workers with all coordinators alive; the job is %s (%s): %w", job.GetState(), job.GetReason(), ctx.Err())
 		}
 	}
 }

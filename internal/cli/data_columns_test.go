@@ -74,7 +74,7 @@ func TestDataGivesTheWarningsOfValidate(t *testing.T) {
 
 	for _, command := range []string{"data", "validate"} {
 		out, err := typed(t, command, "t.csv", "--target", "y")
-		if err != nil || strings.Count(out, `"#REF!" is a category`) != 1 || strings.Contains(out, "--hf") {
+		if err != nil || strings.Count(out, `"#REF!" is read as a category`) != 1 || strings.Contains(out, "--hf") {
 			t.Errorf("%s: %v\n%s", command, err, out)
 		}
 	}

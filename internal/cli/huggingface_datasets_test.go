@@ -106,7 +106,7 @@ func TestOlderJobFilesKeepTheNumbersOfClasses(t *testing.T) {
 func TestMissingShardsAreNamed(t *testing.T) {
 	huggingFaceDataset(t, "texts")
 	for path, warns := range map[string]bool{trainShards: false, "data/train-00001-of-00002.parquet": true} {
-		if out, err := typed(t, "validate", path, "--target", "label"); err != nil || strings.Contains(out, "is 1 of 2 shards") != warns {
+		if out, err := typed(t, "validate", path, "--target", "label"); err != nil || strings.Contains(out, "1 of 2 shards") != warns {
 			t.Errorf("%s: %v\n%s", path, err, out)
 		}
 	}

@@ -52,7 +52,7 @@ func TestImportOfAnySize(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 	for input, want := range map[string]string{
-		"":       "reads records of ?x?x1: the file does not fix the shape of the input\n  pass the shape with numbers in place of the question marks, such as --input",
+		"":       "has records of shape ?x?x1: the file does not fix the shape of the input\n  pass the shape with numbers in place of the question marks, such as --input",
 		"9x10x3": "has records of shape ?x?x1, which does not match the given shape [9 10 3]", "9x": "--input 9x: expected the shape of a record",
 	} {
 		if _, err := typed(t, "import", file, "--out", to, "--input", input); err == nil || !strings.Contains(err.Error(), want) {
@@ -83,12 +83,12 @@ func TestImportNotes(t *testing.T) {
 		"batch_norm-unoptimized-train":           "by 255",
 		"tied-script":                            "no dropout, no longer tied, lockstep.torch.fit",
 		"projection-dynamo":                      "no dropout, trains w, which, data.normalise=none, lockstep.torch.fit",
-		"transposed-dynamo":                      "no dropout, lack w of, state_dict lacks, data.normalise=none, lockstep.torch.fit",
+		"transposed-dynamo":                      "no dropout, lack w from, state_dict lacks, data.normalise=none, lockstep.torch.fit",
 	} {
 		words := strings.Fields(args)
 		out, err := typed(t, append([]string{"import", filepath.Join(foreignNetworks, "modules", words[0]+".onnx"), "--out", to}, words[1:]...)...)
 		var found []string
-		for _, note := range []string{"no dropout", "folded batch normalization", "no longer tied", "lack w of", "state_dict lacks", "trains w, which", "data.normalise=none", "by 255", "lockstep.torch.fit"} {
+		for _, note := range []string{"no dropout", "folded batch normalization", "no longer tied", "lack w from", "state_dict lacks", "trains w, which", "data.normalise=none", "by 255", "lockstep.torch.fit"} {
 			if strings.Contains(out, note) {
 				found = append(found, note)
 			}

@@ -42,7 +42,7 @@ func TestOneLineChatJob(t *testing.T) {
 	}
 	for args, want := range map[string]string{
 		"qa.csv --model base":                          "--prompt-column",
-		"qa.csv --model base --prompt-column question": "answer with --answer-column",
+		"qa.csv --model base --prompt-column question": "use --answer-column",
 		"qa.csv --answer-column reply":                 "--model",
 		"qa.csv --model base --target reply":           "instead of predicting a target",
 		"qa.csv --model base --horizon 2":              "remove the flags",

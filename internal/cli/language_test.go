@@ -139,7 +139,7 @@ func TestLanguageJobMistakes(t *testing.T) {
 	write(t, "job.yaml", "name: tuned\ndata: train.jsonl\nmodel: base\n")
 	for set, want := range map[string]string{
 		"model.mode=frozen":                  "nothing would be trained",
-		"model.output=head":                  "set output to tokens",
+		"model.output=head":                  "`--set model.output=tokens`",
 		"data={train: t.csv, missing: last}": `"format" is missing`,
 		"data.length=75":                     "at most 74 tokens",
 		"data.template=none":                 "line 1: a conversation with a system message or several turns requires a chat template",

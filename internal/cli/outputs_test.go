@@ -81,7 +81,7 @@ func TestSeveralOutputs(t *testing.T) {
 		}
 	}
 	for want, args := range map[string][]string{
-		"its classes are cost, feeling": {"explain", path, "--records", records, "--output", "mood"},
+		"its outputs are cost, feeling": {"explain", path, "--records", records, "--output", "mood"},
 		"one output":                    {"predict", path, "--records", records, "--tally"},
 		"does not support named":        {"validate", job, "--set", "augment=[{noise: 1}]"},
 	} {

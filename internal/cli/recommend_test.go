@@ -198,7 +198,7 @@ func TestRecommendations(t *testing.T) {
 		"init purchases.csv --user customer --item item":                                  "refit: true",
 		"validate purchases.csv --user customer":                                          "need both --user and --item",
 		"validate purchases.csv --user customer --item item --target item":                "remove --target",
-		"validate more.csv --user customer --item item --set start.weights=m.safetensors": "retrain the model to use",
+		"validate more.csv --user customer --item item --set start.weights=m.safetensors": "remove start.weights, and train from scratch",
 	} {
 		if out, err := typed(t, strings.Fields(args)...); !strings.Contains(fmt.Sprint(out, err), want) {
 			t.Errorf("%s: %v\n%s\nwant %s", args, err, out, want)

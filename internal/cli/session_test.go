@@ -104,7 +104,7 @@ func TestSeveralJobs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := typed(t, "delete", "digits-1", "-c", address); err == nil || !strings.Contains(err.Error(), "digits-1 is queued") {
+	if _, err := typed(t, "delete", "digits-1", "-c", address); err == nil || !strings.Contains(err.Error(), "digits-1 cannot be deleted while it is queued") {
 		t.Errorf("deleting a job that has not ended: %v", err)
 	}
 	out, err := typed(t, "cancel", "digits-1", "digits-9", "digits-2", "-c", address)

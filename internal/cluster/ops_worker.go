@@ -17,7 +17,7 @@ import (
 // since moved to another generation or is neither running nor waiting.
 func (j *Job) current(generation uint64) error {
 	if !j.Phase.Holds() || generation != j.Generation {
-		return fmt.Errorf("%w: the report comes from an earlier set of the job's workers (generation %d), and the job is now %s (generation %d)", ErrStale, generation, j.Phase, j.Generation)
+		return fmt.Errorf("%w: a worker reported on generation %d, but the job is %s at generation %d", ErrStale, generation, j.Phase, j.Generation)
 	}
 	return nil
 }

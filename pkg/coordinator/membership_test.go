@@ -338,7 +338,7 @@ func testNonVotersDoNotCountTowardsAQuorum(t *testing.T) {
 	group, jobs := g.admin(g.leader())
 	g.eventually("c4 is listed without a vote", func() bool {
 		nodes, err := jobs.Nodes(g.ctx(), &pb.NodesRequest{})
-		return err == nil && strings.Contains(nodes.Coordinators[3].Trouble, "no vote")
+		return err == nil && strings.Contains(nodes.Coordinators[3].Trouble, "cannot vote")
 	})
 	_, err := group.Remove(g.ctx(), &pb.RemoveRequest{Id: healthy})
 	if status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "1 of 2") {

@@ -165,10 +165,10 @@ func testLimitsOfUsers(t *testing.T) {
 		want   string // of the next submission
 	}{
 		{&pb.LimitRequest{Jobs: new(int32(1))}, ""},
-		{&pb.LimitRequest{User: "ada", Jobs: new(int32(9))}, "sue has 1 unfinished job, and may have 1"},
+		{&pb.LimitRequest{User: "ada", Jobs: new(int32(9))}, "sue has 1 unfinished job, and may have at most 1"},
 		{&pb.LimitRequest{User: "sue", Jobs: new(int32(2)), Workers: new(int32(0))}, "the job needs 1 worker, but sue may use at most 0"},
 		{&pb.LimitRequest{User: "sue", Workers: new(int32(-1))}, ""},
-		{&pb.LimitRequest{User: "sue", Remove: true}, "may have 1"},
+		{&pb.LimitRequest{User: "sue", Remove: true}, "may have at most 1"},
 	} {
 		if _, err := ada.Limit(g.ctx(), step.change); err != nil {
 			t.Fatal(err)

@@ -344,10 +344,10 @@ func TestQuotaHoldsFromTheStart(t *testing.T) {
 		again := sue.readSlowly()
 		time.Sleep(10 * time.Second)
 		bob.lists("flats-2 uploading sue reading the data")
-		if err := <-sue.readSlowly(); !strings.Contains(err.Error(), "may have 1") {
+		if err := <-sue.readSlowly(); !strings.Contains(err.Error(), "may have at most 1") {
 			t.Errorf("the same upload beside one that lives: %v", err)
 		}
-		if err := <-sue.readSlowly("seed=2"); !strings.Contains(err.Error(), "may have 1") {
+		if err := <-sue.readSlowly("seed=2"); !strings.Contains(err.Error(), "may have at most 1") {
 			t.Errorf("a second upload: %v", err)
 		}
 		if err := <-again; !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -360,7 +360,7 @@ func TestQuotaHoldsFromTheStart(t *testing.T) {
 		if err == nil {
 			_, err = sue.Submit(t.Context(), second)
 		}
-		if err == nil || !strings.Contains(err.Error(), "may have 1") {
+		if err == nil || !strings.Contains(err.Error(), "may have at most 1") {
 			t.Errorf("a second job: %v", err)
 		}
 		if _, err := bob.Cancel(t.Context(), "flats-3"); err == nil {
@@ -369,7 +369,7 @@ func TestQuotaHoldsFromTheStart(t *testing.T) {
 		bob.lists("flats-3 preparing sue decoding")
 
 		time.Sleep(10 * time.Second)
-		if err := <-sue.readSlowly("seed=2"); !strings.Contains(err.Error(), "may have 1") {
+		if err := <-sue.readSlowly("seed=2"); !strings.Contains(err.Error(), "may have at most 1") {
 			t.Errorf("another seed beside a queued job: %v", err)
 		}
 		sue.readSlowly("seed=1", "workers.max=1", "epochs=2") // the job file may say the same

@@ -172,7 +172,9 @@ func restoreSearch(t *testing.T, saved [][]byte, p *blobstore.Upload) {
 		}
 	}
 	fail("no data")
-	g.eventually("reason", func() bool { return strings.HasPrefix(get().GetReason(), "the baseline waits: upload ") })
+	g.eventually("reason", func() bool {
+		return strings.HasPrefix(get().GetReason(), "the baseline waits: cannot fetch the uploaded files ")
+	})
 	if _, err := p.Send(g.ctx(), conn, func(int64, int64) {}); err != nil {
 		t.Fatal(err)
 	}

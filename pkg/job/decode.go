@@ -288,7 +288,7 @@ func (d *decoder) check(s *Spec) {
 	d.checkTarget(s)
 	d.checkFeed(s)
 	if !d.Has("epochs") && !d.Has("steps") && !hasTrainingDefaults(d.root) {
-		d.problems.add(wholeFile(), `"epochs" or "steps" is missing; add one of them to say how long to train, such as epochs: 10`)
+		d.problems.add(wholeFile(), `"epochs" or "steps" is missing; add one of them to say how long to train, as in %s`, remedy.Set("epochs", 10))
 	}
 	if s.GlobalBatch > 0 && s.Lanes > s.GlobalBatch {
 		d.fail("global_batch", "%d is less than the %d lanes (slices of the batch), and every lane needs a record in each step; raise global_batch or lower lanes", s.GlobalBatch, s.Lanes)

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -20,7 +21,7 @@ func (d *decoder) checkFeed(s *Spec) {
 		return
 	}
 	if _, ok := s.Data.Options.(*dataset.Arrays); !ok && s.Data.Options != nil {
-		d.fail("feed", "works only with data.format: arrays; change the format, or remove feed")
+		d.fail("feed", "works only with data of the format arrays; use %s, or remove feed", remedy.Set("data.format", "arrays"))
 	}
 
 	for _, f := range []struct {

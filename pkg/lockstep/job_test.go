@@ -27,12 +27,12 @@ func TestMistakesNameTheirLineOfGo(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, j := range map[string]lockstep.Job{
-		fmt.Sprintf("job_test.go:%d: model[1].add.from: add needs", line+1):                              {Text: sides, Model: model},
-		fmt.Sprintf("job_test.go:%d: loss.composed.layers[3].gather.from: gather needs", line+3):         {Text: sides, Loss: loss},
+		fmt.Sprintf("job_test.go:%d: model[1].add.from: add cannot broadcast", line+1):                   {Text: sides, Model: model},
+		fmt.Sprintf("job_test.go:%d: loss.composed.layers[3].gather.from: the inputs of gather", line+3): {Text: sides, Loss: loss},
 		fmt.Sprintf("job_test.go:%d: loss.composed.layers[0].multiply.from: a loss cannot read", line+5): {Text: sides, Loss: reader},
 		"Job.Loss: loss.composed: mine has no gradient":                                                  {Text: sides, Loss: swapped},
-		"Job.Loss: loss: unknown loss":                                                                   {Text: sides, Loss: nn.Node{Kind: "mine"}},
-		"Job.Model needs a job":                                                                          {File: filepath.Join(dir, "t.csv"), Target: "side", Model: model},
+		"Job.Loss: loss: unknown loss": {Text: sides, Loss: nn.Node{Kind: "mine"}},
+		"Job.Model needs a job":        {File: filepath.Join(dir, "t.csv"), Target: "side", Model: model},
 	} {
 		j.DataRoot = dir
 		_, trained := lockstep.Train(t.Context(), j, filepath.Join(dir, "m.safetensors"), lockstep.Options{})

@@ -188,7 +188,7 @@ func TestUntrainedEndTokenIsNamed(t *testing.T) {
 		hubtest.Write(t, dir, "chat.jsonl", `{"prompt": "a", "completion": "b"}`)
 		spec := checked(job.Decode("job.yaml", []byte("name: chat\ndata: chat.jsonl\nmodel: {pretrained: ., mode: "+c.mode+"}"), nil))(t)
 		notes := strings.Join(checked(prepare.Outline(t.Context(), spec, dir))(t).Notes(), "\n")
-		if warns := strings.Contains(notes, "the end token $ was not trained") && strings.Contains(notes, "equals 2 others") && strings.Contains(notes, "model.mode=full"); warns != c.warns {
+		if warns := strings.Contains(notes, "the end token $ was not trained") && strings.Contains(notes, "those of 2 other tokens") && strings.Contains(notes, "model.mode=full"); warns != c.warns {
 			t.Errorf("%+v: %s", c, notes)
 		}
 	}

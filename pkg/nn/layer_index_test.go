@@ -183,7 +183,7 @@ func TestMistakesWithAxesAndIds(t *testing.T) {
 		"cannot change an axis of length 3 to 6":    {numbers, l("expand", "shape", []any{2, 6})},
 		"limit of 1073741824 numbers":               {classInput(5, 1, 1), l("expand", "shape", []any{1 << 30, 2})},
 		"set the layer's field tokens":              {numbers, l("embedding", "dim", 2)},
-		"numbers can represent at most 16777216":    {numbers, l("embedding", "dim", 2, "tokens", 1<<25)},
+		"which can represent at most 16777216":      {numbers, l("embedding", "dim", 2, "tokens", 1<<25)},
 		"to_numbers can represent at most 16777216": {tokens, l("to_numbers")},
 		"the model outputs token ids":               {tokens, l("flatten")},
 		"permute works on numbers":                  {tokens, l("permute", "order", 0)},

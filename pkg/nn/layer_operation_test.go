@@ -186,7 +186,7 @@ func TestMistakesInCompositions(t *testing.T) {
 		"mine has no gradient":                                           composed("cross_entropy", l("greater", "value", 0)),
 		"mine needs numbers as target":                                   composed("mse", l("abs")),
 		"mine needs two classes":                                         composed("binary_cross_entropy", l("abs")),
-		"its inputs are (3, 1) and (2, 1)":                               composed("cross_entropy", l("reshape", "shape", []any{3, 1}, "name", "x"), l("slice", "end", 2, "name", "i"), l("gather", "from", from("x", "i"))),
+		"the shapes (3, 1) and (2, 1)":                                   composed("cross_entropy", l("reshape", "shape", []any{3, 1}, "name", "x"), l("slice", "end", 2, "name", "i"), l("gather", "from", from("x", "i"))),
 		"the shapes (3) and (2)":                                         composed("cross_entropy", l("values", "of", []any{1, 2}, "name", "v"), l("divide", "from", from("output", "v"))),
 		"one input and the field value":                                  composed("cross_entropy", l("subtract")),
 		"matmul cannot multiply":                                         composed("cross_entropy", l("matmul", "from", from("output", "output"))),

@@ -38,7 +38,7 @@ func TestMistakesInTensorNames(t *testing.T) {
 		`"0.running_var" is taken`:                                  {l("batch_norm"), l("layer_norm", "tensors", tensorsOf("weight", "0.running_var"))},
 		`an earlier layer has a tensor named "1.weight" too`:        {dense("tensors", tensorsOf("weight", "1.weight")), dense()},
 		"already comes from another layer":                          {dense("name", "a"), dense("tie", "a", "tensors", w)},
-		`already uses "w" through tie`:                              {l("rms_norm", "name", "a", "tensors", w), l("layer_norm", "tie", "a", "tensors", tensorsOf("bias", "w"))},
+		`already shares "w" through its field tie`:                  {l("rms_norm", "name", "a", "tensors", w), l("layer_norm", "tie", "a", "tensors", tensorsOf("bias", "w"))},
 		"differs from the lr_factor of layer 0":                     {dense("tensors", w), dense("tensors", w, "lr_factor", 0)},
 		"cannot be combined with lora_rank":                         {dense("tensors", w, "lora_rank", 2)},
 		`checkpoints use the name "exponents"`:                      {dense("tensors", tensorsOf("weight", "exponents"))},

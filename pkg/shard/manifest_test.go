@@ -37,7 +37,7 @@ func TestManifestValidate(t *testing.T) {
 		"version":  {func(m *Manifest) { m.Version = 2 }, "version 2"},
 		"records":  {func(m *Manifest) { m.Records = 11 }, "10 records, but the dataset has 11"},
 		"overflow": {func(m *Manifest) { m.Records = 1 << 40 }, "must have 1 to"},
-		"window":   {func(m *Manifest) { m.Window = 0 }, "window 0"},
+		"window":   {func(m *Manifest) { m.Window = 0 }, "window is 0"},
 		"gap":      {func(m *Manifest) { m.Shards[1].First = 5 }, "shard 1"},
 		"empty":    {func(m *Manifest) { m.Shards[0].Records = 0 }, "shard 0"},
 		"checksum": {func(m *Manifest) { m.Shards[2].SHA256 = "zz" }, "hex digits"},

@@ -9,6 +9,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
+// panicReport is the error that a worker reports when the simulated job panics.
+const panicReport = "panic in job toy-1: boom; this is a bug in lockstep, so please report it"
+
 // A panic anywhere in a job makes the job fail on all workers, but the worker continues. It
 // keeps nothing of the job's state, which may be half changed, so a later generation gives
 // the same bits as a run without the panic. (synctest finds goroutines that are left.)
@@ -25,7 +28,7 @@ func TestPanicFailsTheJob(t *testing.T) {
 			w.orders <- solo(simID, 1)
 			time.Sleep(time.Minute)
 			failed := said(w, (*pb.ConnectRequest).GetJobFailed)
-			if failed.GetError() != "panic in job toy-1: boom" || failed.WorkerOnly || failed.Generation != 1 {
+			if failed.GetError() != panicReport || failed.WorkerOnly || failed.Generation != 1 {
 				t.Errorf("%s: reported %v", point, failed)
 			}
 			w.panicAt.Store("")
@@ -56,7 +59,7 @@ func TestPanicInARing(t *testing.T) {
 			if got := said(first, (*pb.ConnectRequest).GetRingBroken); got.GetSuspectWorkerId() != "w1" {
 				t.Errorf("%s: the other rank reported %v", point, got)
 			}
-			if got := said(second, (*pb.ConnectRequest).GetJobFailed); got.GetError() != "panic in job toy-1: boom" || got.WorkerOnly {
+			if got := said(second, (*pb.ConnectRequest).GetJobFailed); got.GetError() != panicReport || got.WorkerOnly {
 				t.Errorf("%s: reported %v", point, got)
 			}
 			synctest.Wait()
@@ -98,7 +101,7 @@ func TestPanicIsReportedAtOnce(t *testing.T) {
 		time.Sleep(5 * time.Millisecond) // a checkpoint is being written
 		p.panicAt.Store("backward")
 		time.Sleep(time.Second)
-		if got := said(p, (*pb.ConnectRequest).GetJobFailed); got.GetError() != "panic in job toy-1: boom" {
+		if got := said(p, (*pb.ConnectRequest).GetJobFailed); got.GetError() != panicReport {
 			t.Errorf("reported %v while the disk is slow", got)
 		}
 		p.kill()

@@ -153,7 +153,7 @@ func listJobs(out io.Writer, jobs []*pb.Job, pending []*pb.PendingJob, asJSON bo
 // there is one, otherwise of its first warning, and otherwise of the reason for its state. It returns "-" if that line
 // adds nothing to the job's state.
 func reasonOf(j *pb.Job) string {
-	reason := jobjson.Reason(j)
+	reason := j.GetReason()
 	if w := j.GetWarnings(); len(w) > 0 {
 		reason = "warning: " + w[0]
 	}
@@ -179,7 +179,7 @@ func showJob(out io.Writer, j *pb.Job, allEpochs bool) error {
 	rows := [][]string{
 		{"job", j.GetId()},
 		{"state", jobjson.State(j.GetState())},
-		{"reason", display.Dash(jobjson.Reason(j))},
+		{"reason", display.Dash(j.GetReason())},
 		{"owner", display.Dash(j.GetOwner())},
 		{"progress", jobview.ProgressText(j)},
 		{"records", display.Thousands(j.GetRecords())},

@@ -41,7 +41,7 @@ func TestCoordinatorBehind(t *testing.T) {
 	if got := list.String(); !strings.Contains(got, "behind") || !strings.Contains(got, "1.2") || !strings.Contains(got, "c2 cannot take part in the quorum: it has edition 1") {
 		t.Errorf("lockstep nodes says:\n%s", got)
 	}
-	if got := notReadyReason(nodes, 0); got != "coordinator c2 takes no part: it has edition 1" {
+	if got := notReadyReason(nodes, 0); got != "coordinator c2 cannot take part in the quorum: it has edition 1" {
 		t.Errorf("lockstep cluster ready waits for %q", got)
 	}
 }

@@ -90,9 +90,9 @@ func TestSettingsThatCannotApplyAreNamed(t *testing.T) {
 		{args: "--continue-job j", refused: "`lockstep train`"},
 		{args: "--listen :1", file: "tls-ca: ca.pem", warned: "tls-ca does not apply"},
 		{args: "--listen :1", variable: "LOCKSTEP_DATA_DIR", warned: "LOCKSTEP_DATA_DIR does not apply"},
-		{args: "--listen :1", variable: "LOCKSTEP_JOIN", warned: "up reads join-address"},
+		{args: "--listen :1", variable: "LOCKSTEP_JOIN", warned: "`lockstep up` reads join-address"},
 		{args: "--listen :1", variable: "LOCKSTEP_ADVERTISE", warned: "LOCKSTEP_UP_ADVERTISE"},
-		{file: "listen: 0.0.0.0:7400", warned: "up reads up-listen"},
+		{file: "listen: 0.0.0.0:7400", warned: "`lockstep up` reads up-listen"},
 	} {
 		u, warnings, err := checkedUp(t, c.args, c.file, map[string]string{c.variable: "true"})
 		if c.refused != "" {

@@ -155,7 +155,7 @@ func (p *progress) changes(j *pb.Job) {
 
 // stateLine prints a job's state and the reason for it. On a terminal, a long reason is wrapped beside the state.
 func (p *progress) stateLine(j *pb.Job) {
-	state, reason := jobjson.State(j.GetState()), jobjson.Reason(j)
+	state, reason := jobjson.State(j.GetState()), j.GetReason()
 	text := j.GetId() + display.Gap + state
 	switch width := p.width(); {
 	case reason == "" || reason == state:

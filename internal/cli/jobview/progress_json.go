@@ -31,7 +31,7 @@ func ProgressEvents(r job.Reader, parent *pipe.Pipe, withLosses bool) runner.Obs
 			return
 		}
 		printed = time.Now()
-		s := pipe.Progress{Steps: specs.TotalSteps(j), Doing: cmp.Or(jobjson.Reason(j), jobjson.State(j.GetState())), Warnings: j.GetWarnings()}
+		s := pipe.Progress{Steps: specs.TotalSteps(j), Doing: cmp.Or(j.GetReason(), jobjson.State(j.GetState())), Warnings: j.GetWarnings()}
 		s.Step = max(float64(point.GetGlobalStep()), float64(runner.FinishedSteps(j))+j.GetStepFraction())
 		// The last epoch may end early. The job's position then jumps to the end of that epoch, beyond the total number
 		// of steps, so clamp it.

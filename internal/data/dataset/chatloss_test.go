@@ -154,7 +154,7 @@ func TestOneWarningGivesTheLostAnswersOfAllSplits(t *testing.T) {
 				ofLength = append(ofLength, w)
 			}
 		}
-		checkWarning(t, "140 of 170 tokens", ofLength, "82.4% of the answer tokens are lost because records are limited to 32 tokens: 1 conversation skipped, and 1 conversation without")
+		checkWarning(t, "140 of 170 tokens", ofLength, "82.4% of the answer tokens are lost because records are limited to 32 tokens: 1 conversation skipped, and 1 conversation shortened")
 		checkWarning(t, fmt.Sprint("context ", context), ofLength, advice)
 	}
 }

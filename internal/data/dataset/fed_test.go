@@ -88,7 +88,7 @@ func TestUnfitFedBatches(t *testing.T) {
 		want  string
 	}{
 		{0, fedArray("x", "F32", []float32{1, float32(math.NaN()), 3}), `record 2: array "x" has NaN`},
-		{0, fedArray("x", "F32", make([]float32, 6), 2), `job: array "x" has the shape`},
+		{0, fedArray("x", "F32", make([]float32, 6), 2), `expects: array "x" has the shape (3, 2)`},
 		{0, fedArray("x", "F64", make([]float32, 3)), "needs 24 bytes, but it has 12"},
 		{0, fedArray("x", "F32", make([]float32, 3), -1, -1), "a record must have 1 to"},
 		{0, fedArray("z", "F32", make([]float32, 3)), `no array "x"`},

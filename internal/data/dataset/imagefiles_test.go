@@ -80,7 +80,7 @@ func TestSummaryOfPictures(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 	for i, want := range []string{"data.train: .: some images are left out: 1 broken: a/3.jpg; replace them",
-		"data.train: .: some images are left out: 1 in no folder of a class: loose.jpg; move them into one"} {
+		"data.train: .: some images are left out: 1 in no folder of a class: loose.jpg; move them into a class folder"} {
 		if got := seen.Warnings[i].String(); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}

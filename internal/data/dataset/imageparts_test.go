@@ -88,7 +88,7 @@ func TestImagesInParts(t *testing.T) {
 		"loose images win":   {"p", files{"p/1.tar": web, "p/x/1.jpg": savedImage(t, "420.jpg"), "p/y/1.jpg": savedImage(t, "420.jpg")}, "[x y]…left out…1.tar"},
 		"zip":                {"p", files{"p/1.tar": ab, "p/2.zip": nil}, "left out…p/2.zip"},
 		"two splits":         {"p", files{"p/train-0.tar": ab, "p/test-0.tar": ab}, "read as one split"},
-		"missing part":       {"p", files{"p/train-00000-of-00003.parquet": rows}, "[red blue red…only 1 of the 3 parts"},
+		"missing part":       {"p", files{"p/train-00000-of-00003.parquet": rows}, "[red blue red…only 1 of the 3 shards"},
 		"no match":           {"p/x*", one("1.png"), "matches no tar archive"},
 		"braces":             {"p/{0..1}.tar", one("1.png"), "use * instead"},
 		"no labels":          {"p", one("1.png 1.txt=caption"), "has no .cls"},

@@ -126,5 +126,5 @@ func TestLeaksOfWordsGapsAndSeries(t *testing.T) {
 	wantWarnings(t, with(table, object{"inputs": object{"a": []any{"x"}, "b": []any{"note"}}, "columns": with(columns, object{"status": "ignore"})}), root, `words such as "closed" reveal`)
 	wantWarnings(t, with(table, object{"columns": with(columns, object{"x": "ignore", "fee": "ignore", "status": "ignore"})}), root)
 	wantWarnings(t, with(table, object{"columns": with(columns, object{"note": "ignore", "status": "ignore"})}), root, "reveal one value")
-	wantWarnings(t, with(table, object{"format": "series", "window": 2, "columns": with(columns, object{"note": "ignore", "fee": "ignore"})}), root, "status: t.csv: determines")
+	wantWarnings(t, with(table, object{"format": "series", "window": 2, "columns": with(columns, object{"note": "ignore", "fee": "ignore"})}), root, "status: t.csv: the column alone determines")
 }

@@ -79,7 +79,7 @@ func TestHeaderlessTexts(t *testing.T) {
 	const train = "ham\tgood film\nspam\tbad film\n"
 	more := map[string]any{"header": false, "names": []any{"y", "x"}, "separator": "\t", "columns": map[string]any{"x": "text", "y": "category"}}
 	want, _ := readNew(t, more, train, "good film\nbad film\n")
-	if got, warnings := readNew(t, more, train, "ham;good film\nspam;bad film\nham;good; bad\n"); !strings.HasPrefix(got, want+" has 3 fields") || warnings != nil {
+	if got, warnings := readNew(t, more, train, "ham;good film\nspam;bad film\nham;good; bad\n"); !strings.HasPrefix(got, want+" the row has 3 fields") || warnings != nil {
 		t.Errorf("one stray separator: got %s, %q; want %s and an error", got, warnings, want)
 	}
 	for records, sign := range map[string]string{

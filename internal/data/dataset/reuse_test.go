@@ -68,8 +68,8 @@ func samples(t *testing.T, n int) map[string]sample {
 		"pairs and photos": {"format": "csv", "train": "t.csv", "target": "y", "tokenizers": tokenizers, "image": map[string]any{"size": 2},
 			"columns": map[string]any{"first": "text", "second": "text", "photo": "image"},
 			"inputs":  map[string]any{"text": []any{"first", "second"}, "photo": []any{"photo"}}},
-		"documents":                 {"format": "language", "train": "t.jsonl", "tokenizers": tokenizers},
-		"this model generates text": {"format": "language", "train": "t.txt", "tokenizers": tokenizers},
+		"documents":    {"format": "language", "train": "t.jsonl", "tokenizers": tokenizers},
+		"running text": {"format": "language", "train": "t.txt", "tokenizers": tokenizers},
 	} {
 		all[name] = sample{decodeSpec(t, with(section, map[string]any{"test": map[string]any{"fraction": 0.1}})), root}
 	}

@@ -141,7 +141,7 @@ func TestWarningsOfPeriods(t *testing.T) {
 		text, want string
 	}{
 		{fields{"regular": false}, sparse, "59 % of the days have no row: rows count as evenly spaced, and forecasts are per row, not per day. If a period without rows means 0"},
-		{fields{"missing": "zero"}, sparse, "59 % of the days have no row: they count as unknown, not as 0. If a period without rows means 0, as for sales, use `--set data.period=day` and `--set data.gaps=zero`"},
+		{fields{"missing": "zero"}, sparse, "59 % of the days have no row: their values count as unknown, not as 0. If a period without rows means 0, as for sales, use `--set data.period=day` and `--set data.gaps=zero`"},
 		{fields{"regular": false}, events, "the days have several rows each"},
 		{fields{"period": "day"}, sparse, "87 of 147 days have no row and count as 0"},
 		{fields{"period": "day", "gaps": "zero"}, sparse + "2025-01-01,1\n", "there are no rows from 2024-05-27 to 2024-12-31"},

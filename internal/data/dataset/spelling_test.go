@@ -153,7 +153,7 @@ func TestProfileWarnsOfUnitsAndOrder(t *testing.T) {
 	for want, field := range map[string]func(int) string{
 		"mixes units (kg, lb)":                        func(i int) string { return fmt.Sprint(some(i), []string{" kg", " lb", " kg"}[i%3]) },
 		"mixes units (k, none)":                       func(i int) string { return fmt.Sprint(some(i), []string{"k", "", "k"}[i%3]) },
-		"whose century is ambiguous":                  func(i int) string { return fmt.Sprintf("03/14/%02d", (58+i*57/200)%100) },
+		"two-digit years is ambiguous":                func(i int) string { return fmt.Sprintf("03/14/%02d", (58+i*57/200)%100) },
 		"the column is ignored, because its integers": formatted("%d", func(i int) int { return 1 + i + i/4 }),
 		"ignore` if they are only row numbers":        formatted("%d", func(i int) int { return 10 * i }),
 	} {

@@ -97,7 +97,7 @@ func TestStreamGoesOn(t *testing.T) {
 		"new.csv": {csvSection, []string{
 			"0 2", `1 3 column "area": "big" is not a number; correct it`,
 			"2 4 column \"where\": category \"nort\" is not in the training set; did you mean \"north\"? Correct it, or use `--set data.unknown=zero`",
-			"3 5 has 1 field", `4 6 column "where": category "no\"rth"`, "5 7"}, 2},
+			"3 5 the row has 1 field", `4 6 column "where": category "no\"rth"`, "5 7"}, 2},
 		"new": {map[string]any{"format": "images", "train": "pets", "size": 2}, []string{"0 0 a.png", "1 0 b.png b.png: is not an image", "2 0 c.png"}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -33,7 +33,7 @@ func TestSummary(t *testing.T) {
 			"columns": map[string]any{"town": "category", "id": "ignore"}}},
 		{"classes", map[string]any{"format": "csv", "train": "mail.csv", "test": "new.txt", "target": "kind",
 			"columns": map[string]any{"kind": "category", "text": "text"}, "length": 3}},
-		{"this model generates text", map[string]any{"format": "text", "train": "t.txt", "tokens": "word", "length": 2}},
+		{"running text", map[string]any{"format": "text", "train": "t.txt", "tokens": "word", "length": 2}},
 		{"images", idxSection},
 	} {
 		_, seen, err := Inspect(t.Context(), decodeSpec(t, c.section), root)

@@ -184,7 +184,7 @@ func TestSeries(t *testing.T) {
 		t.Errorf("Y (-want +got):\n%s", diff)
 	}
 	far := with(section, map[string]any{"horizon": 3, "test": map[string]any{"fraction": 0.5}, "window": 1})
-	if _, _, err := Build(t.Context(), decodeSpec(t, far), root); err == nil || !strings.Contains(err.Error(), "no records") {
+	if _, _, err := Build(t.Context(), decodeSpec(t, far), root); err == nil || !strings.Contains(err.Error(), "window 1 and horizon 3 need 4 rows") {
 		t.Errorf("a training set shorter than its windows: %v", err)
 	}
 	spec, m, test := build(t, with(far, map[string]any{"horizon": 1}), root)

@@ -108,7 +108,7 @@ func TestReadRefuses(t *testing.T) {
 		"negative":   {with(func(x *pb.TensorProto) { x.Dims = []int64{-1} }), "shape [-1]"},
 		"huge":       {with(func(x *pb.TensorProto) { x.Dims = []int64{math.MaxInt32, math.MaxInt32} }), "shape [2147483647 2147483647]"},
 		"too few":    {with(func(x *pb.TensorProto) { x.Dims = []int64{2} }), "needs 2 values, but it has 1"},
-		"raw size":   {with(func(x *pb.TensorProto) { x.RawData = []byte{1} }), "but 1 bytes"},
+		"raw size":   {with(func(x *pb.TensorProto) { x.RawData = []byte{1} }), "does not match its 1 bytes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := Read(bytes.NewReader(c.text), nothing)

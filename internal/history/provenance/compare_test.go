@@ -126,7 +126,7 @@ func TestChangesOfATableWithHeldOutRows(t *testing.T) {
 		{"one number", rows.with(2, 1, "300"), `data.train probably has changed values in the column "b"`},
 		{"one category", rows.with(2, 3, "Ulm"), "data.train has changed values, or"},
 		{"a new class", rows.with(2, 5, "maybe"), `data.train has changed values: its target now has "maybe"`},
-		{"another unit", inGrams, `data.train has changed values: the column "b" goes from`},
+		{"another unit", inGrams, `data.train has changed values: the column "b" ranges from 1000 to 900000`},
 		{"a word among numbers", rows.with(2, 1, "soon"), `data.train has the columns that the job expects, but cannot be read: data.train: renamed.csv: line 3: column "b"`},
 		{"an ignored value", rows.with(2, 4, "other"), ""},
 		{"an ignored column removed", rows.without(4), ""},

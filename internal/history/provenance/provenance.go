@@ -70,7 +70,7 @@ func (s Sources) missingFile(p job.Problem) string {
 			continue
 		}
 
-		message := "--set " + text + ": there is no such file"
+		message := "--set " + text + ": no file matches this path"
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(s.Root, path)
 			message += fmt.Sprintf("; a relative path starts from --data-root, which is %q", cmp.Or(s.Root, "."))

@@ -181,7 +181,7 @@ func TestWarningsOfAJobNeitherRepeatNorMislead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(j.Warnings()); strings.Count(got, " alike ") != 1 || strings.Contains(got, "increase data.vocabulary") != (size == 10) {
+		if got := fmt.Sprint(j.Warnings()); strings.Count(got, "differ only by case") != 1 || strings.Contains(got, "increase data.vocabulary") != (size == 10) {
 			t.Errorf("with %d tokens: %s", size, got)
 		}
 	}

@@ -39,13 +39,14 @@ func prepareFineTuning(t *testing.T, root, text string, overrides ...string) (*p
 
 func TestIgnoredOptionsOfLoRAAreNamed(t *testing.T) {
 	root := textsAndModel(t)
-	for mode, warned := range map[string]bool{"full": true, "frozen": true, "lora": false} {
-		j, err := prepareFineTuning(t, root, fineTuning, "model.mode="+mode, "model.rank=4", "model.lora_dropout=0.1")
+	const advised = "model[0].pretrained.mode=lora"
+	for mode, warned := range map[string]bool{"model.mode=full": true, "model.mode=frozen": true, "model.mode=lora": false, advised: false} {
+		j, err := prepareFineTuning(t, root, fineTuning, mode, "model.rank=4", "model.lora_dropout=0.1")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(j.Warnings()); strings.Contains(got, "set mode to lora, or remove rank, lora_dropout") != warned {
-			t.Errorf("mode %s has the warnings %s", mode, got)
+		if got := fmt.Sprint(j.Warnings()); strings.Contains(got, advised+"'`, or remove rank, lora_dropout") != warned {
+			t.Errorf("%s has the warnings %s", mode, got)
 		}
 	}
 }

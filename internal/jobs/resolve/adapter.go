@@ -90,7 +90,7 @@ func LoRAWarnings(spec *job.Spec) (warnings []dataset.Warning) {
 		given := slices.DeleteFunc(loraFields(), func(field string) bool { return !spec.Has(p.Path + "." + field) })
 		if p.Mode != pretrained.LoRA && len(given) > 0 {
 			warnings = append(warnings, dataset.Warning{Field: p.Path + ".mode",
-				Message: fmt.Sprintf("is %s, so the LoRA options have no effect; set mode to lora, or remove %s", p.Mode, strings.Join(given, ", "))})
+				Message: fmt.Sprintf("is %s, so the LoRA options have no effect; use %s, or remove %s", p.Mode, remedy.Set(p.Path+".mode", "lora"), strings.Join(given, ", "))})
 		}
 	}
 	return warnings

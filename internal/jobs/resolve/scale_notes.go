@@ -184,7 +184,8 @@ func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 	s, why := j.Spec.Scale, ""
 	switch most := j.Spec.Workers.Max; {
 	case most < c.machines:
-		return []dataset.Warning{{Field: "workers.max", Message: fmt.Sprintf("is %d, but the plan is for %s; remove workers.max, or set scale.machines to %d", most, machines(c.machines), most)}}
+		return []dataset.Warning{{Field: "workers.max", Message: fmt.Sprintf("is %d, but the plan is for %s; remove workers.max, or use %s",
+			most, machines(c.machines), remedy.Set("scale.machines", most))}}
 	case c.adjusted != nil && s.Machines == 1:
 		return nil
 	case c.adjusted != nil:

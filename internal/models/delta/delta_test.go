@@ -123,7 +123,7 @@ func TestBaseIsFoundByItsContent(t *testing.T) {
 		delta := write(t, filepath.Join(dir, "out", "delta.safetensors"), e.split(t, old, true))
 		write(t, old, other)
 		if place == "" {
-			if _, err := Open(delta); !errors.Is(err, ErrNoBase) || !strings.Contains(err.Error(), base.SHA256) || !strings.Contains(err.Error(), old+" has different content") {
+			if _, err := Open(delta); !errors.Is(err, ErrNoBase) || !strings.Contains(err.Error(), base.SHA256) || !strings.Contains(err.Error(), old+" exists, but has different content") {
 				t.Errorf("with another file in place of the base: %v", err)
 			}
 			continue

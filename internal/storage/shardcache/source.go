@@ -257,7 +257,7 @@ func (s *Source) adviceLocked(refused string) string {
 	all := s.listBytes + s.totalLocked()
 	need = min(need+need/4, all) // Add a 25% margin, because later parts of the epoch may need more shards at once.
 	gib := func(n int64) float64 { return math.Ceil(float64(n)/(1<<30)*100) / 100 }
-	return fmt.Sprintf("raise --shard-cache to about %g GiB (%g holds all shards), or give the job more workers", gib(need), gib(all))
+	return fmt.Sprintf("raise --shard-cache to about %g (in GiB; %g holds all shards), or give the job more workers", gib(need), gib(all))
 }
 
 // totalLocked returns the size of all shards of the job.

@@ -222,7 +222,7 @@ func TestSmallCacheWarnsBeforeAnyShardIsOpened(t *testing.T) {
 
 func TestAdviceCoversOpenAndQueuedShards(t *testing.T) {
 	s := &Source{sizes: map[string]int64{"a": 1 << 30, "b": 1 << 30, "c": 2 << 30, "d": 6 << 30}, listBytes: 1, openBytes: 1 << 30, queue: []string{"b", "c"}}
-	if got := s.adviceLocked("b"); !strings.Contains(got, "about 5 (10.01 holds all") {
+	if got := s.adviceLocked("b"); !strings.Contains(got, "about 5 (in GiB; 10.01 holds all") {
 		t.Error(got)
 	}
 }

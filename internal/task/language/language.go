@@ -77,7 +77,7 @@ func holdsChats(ctx context.Context, p *finetune.Pinner) bool {
 func languageData(p *finetune.Pinner, e *finetune.Entry) error {
 	if e.Last && e.Output != pretrained.Tokens {
 		return nn.Error{Path: e.Path + ".output", Msg: fmt.Sprintf("is %s, but data of format language train a model to predict tokens; "+
-			"set output to tokens, or use format csv with a target", e.Output)}
+			"use %s, or use format csv with a target", e.Output, remedy.Set("model.output", "tokens"))}
 	}
 	p.Replace("data.format", "language")
 	p.Replace(e.Path+".from", dataset.LanguageInput)

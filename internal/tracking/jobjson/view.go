@@ -178,7 +178,7 @@ func TimeOf(t *timestamppb.Timestamp) *time.Time {
 // JobOf converts a job to its JSON form.
 func JobOf(j *pb.Job) Job {
 	v := Job{
-		ID: j.GetId(), Name: j.GetName(), State: State(j.GetState()), Reason: Reason(j), Error: j.GetError(),
+		ID: j.GetId(), Name: j.GetName(), State: State(j.GetState()), Reason: j.GetReason(), Error: j.GetError(),
 		Warnings: j.GetWarnings(), Rollbacks: j.GetRollbacks(), Invited: j.GetInvited(), UnusedWorkers: j.GetUnusedWorkers(),
 		Priority: j.GetPriority(), SubmittedAt: TimeOf(j.GetSubmittedAt()), StartedAt: TimeOf(j.GetStartedAt()),
 		EndedAt: TimeOf(j.GetEndedAt()), Epoch: j.GetCursor().GetEpoch(), Step: j.GetCursor().GetStep(), Epochs: j.GetEpochs(),
@@ -250,15 +250,6 @@ func (p Point) Proto() *pb.StepPoint {
 // State returns the lower-case name of a job state, such as "running".
 func State(s pb.JobState) string {
 	return strings.ToLower(strings.TrimPrefix(s.String(), "JOB_STATE_"))
-}
-
-// Reason returns the reason for a job's state, worded to be shown next to that state. The reason of a resumed job is
-// reworded here, because it is part of the replicated state, which must be the same on coordinators of all releases.
-func Reason(j *pb.Job) string {
-	if j.GetReason() == "queued: resumed" {
-		return "the job was resumed, and is waiting to be scheduled"
-	}
-	return j.GetReason()
 }
 
 // ClientWait returns the details of a job's wait for its client, which must answer a callback or send batches. It

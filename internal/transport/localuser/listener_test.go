@@ -90,7 +90,7 @@ func getPage(t *testing.T, l net.Listener) (code int, text string) {
 }
 
 func TestPrivateAdmitsItsUserAndRoot(t *testing.T) {
-	const owner, refused = 61001, "serves only the user with uid 61001, who can share it by restarting it with --private=false; otherwise " + ownCluster
+	const owner, refused = 61001, "serves only the user with uid 61001, who can share it by restarting it with --private=false. You can also " + ownCluster
 	for client, admitted := range map[int]bool{owner: true, 0: true, 61002: false} {
 		open := func() net.Listener {
 			l := &clientsOf{Listener: listen(t), uid: client}

@@ -119,7 +119,7 @@ func TestInterruptionLeavesNoFile(t *testing.T) {
 
 func TestFailedDownloads(t *testing.T) {
 	for want, serve := range map[string]http.HandlerFunc{
-		"nothing at this address": http.NotFound,
+		"no file at this URL": http.NotFound,
 		"sends much more": func(w http.ResponseWriter, r *http.Request) {
 			for r.Method == http.MethodGet && r.Context().Err() == nil {
 				fmt.Fprint(w, table)

@@ -60,8 +60,8 @@ func TestChangedAndMissingDataAreToldApart(t *testing.T) {
 		{"no test file", files{"a.csv": train}, nil, true, "found no file for data.test"},
 		{"no test file, and other training rows", files{"a.csv": rows(0, 98, 2)}, nil, true, "found no file for data.test"},
 		{"no training file", files{"b.csv": test}, nil, true, "found no file for data.train"},
-		{"a mistyped name", files{"a.csv": train}, []string{"data.train=typo.csv"}, true, "--set data.train=typo.csv: found no file; a relative path starts from --data-root"},
-		{"a mistyped pattern", files{"a.csv": train}, []string{"data.test=c*.csv"}, true, "--set data.test=c*.csv: found no file"},
+		{"a mistyped name", files{"a.csv": train}, []string{"data.train=typo.csv"}, true, "--set data.train=typo.csv: no file matches this path; a relative path starts from --data-root"},
+		{"a mistyped pattern", files{"a.csv": train}, []string{"data.test=c*.csv"}, true, "--set data.test=c*.csv: no file matches"},
 		{"another table", files{"a.csv": "p,q\n1,2\n"}, []string{"data.train=a.csv"}, true, `has no column "y"`},
 	} {
 		v := Verification{Sources: provenance.Sources{Root: write(c.now), Files: c.set}, DataOnly: true}

@@ -291,9 +291,9 @@ func (r *Row) explain(at int, field string, err error) string {
 	case r.sheet != nil && strings.HasPrefix(field, "="):
 		return "is a formula without a stored result; open the workbook in a spreadsheet program and save it"
 	case cell.IsDuration(field):
-		return "is a duration, which is not converted to a number with data.rules: 1 or by models from lockstep 0.3; write a number in the unit of the training data"
+		return "is a duration, which is not converted to a number if data.rules is 1 or the model is from lockstep 0.3; write a number in the unit of the training data"
 	case !r.Options.Rules.LocalSpellings() && isNumber(field):
-		return "has a number format that is not supported with data.rules: 2 or by models from lockstep 0.4; write it like -1234.5"
+		return "has a number format that is not supported if data.rules is 2 or the model is from lockstep 0.4; write it like -1234.5"
 	case r.NoRecord() != "":
 		return "is not a number; remove the line if it " + r.NoRecord()
 	case r.Options.Unlabeled:

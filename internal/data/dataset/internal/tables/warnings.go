@@ -215,8 +215,8 @@ func (w *warner) warnClassNumbers(col *csvColumn) {
 func (w *warner) warnUnlisted() {
 	for _, name := range w.Rows.Names {
 		if w.Opts.Target == "" && ColumnType(w.Opts, name) == core.ColIgnore && w.Opts.Columns[name] != core.ColIgnore && name != "" && !idName.MatchString(name) {
-			w.warn("columns."+name, "column %q is not used, so every row counts as a matching pair; if it is a label, set data.target to it, or remove the rows that do not match and use %s",
-				name, remedy.Column(name, "ignore"))
+			w.warn("columns."+name, "column %q is not used, so every row counts as a matching pair; if it is a label, use %s, or remove the rows that do not match and use %s",
+				name, remedy.Set("data.target", name), remedy.Column(name, "ignore"))
 		}
 	}
 }
