@@ -306,7 +306,7 @@ func TestChangedTrainingContinues(t *testing.T) {
 	out := d.train("--set", "schedule=cosine", "--runs", "none").interrupted("!continuing", "step 2 a different learning rate", "start.weights=")
 	command := regexp.MustCompile("`lockstep (train [^`]*)`").FindStringSubmatch(out)[1]
 	d.start(append(strings.Fields(command), "--workers", "1")...).interrupted("continuing", "!warning")
-	d.train(longer...).interrupted(`changed \(epochs, priority, workers.min\), which leaves`, fmt.Sprint(`continuing.* of `, deskSteps+300), "!warning")
+	d.train(longer...).interrupted(`changed \(epochs, priority, workers.min\), but that does not affect the finished steps`, fmt.Sprint(`continuing.* of `, deskSteps+300), "!warning")
 	d.train(append(longer, "--workers", "2", "--out", "got")...).ends(0, "continuing", "workers.min is 3; training on 2 workers", "!warning")
 	d.same("got", "want")
 }

@@ -20,7 +20,13 @@ from torch.utils.data import DataLoader, Dataset
 
 import lockstep.torch
 
-pytestmark = pytest.mark.filterwarnings("ignore:scale", "ignore:the plan has", "error:.*lacks its evaluations", "error:.*has asked to stop")
+pytestmark = pytest.mark.filterwarnings(
+    "ignore:scale",
+    "ignore:the scaling plan keeps",
+    "ignore:the plan has",
+    "error:.*lacks its evaluations",
+    "error:.*has asked to stop",
+)
 
 # With these, a plan raises the batch. The script has 24 epochs of 25 batches of 32 records.
 # The planner of version 0.12 would keep so short a job on one machine.
@@ -202,7 +208,7 @@ class Growing(Fed):
         return record | {"x": record["x"].repeat(1 + (self.epoch > 19), 1)}
 
 
-@pytest.mark.filterwarnings("ignore:adjust ends")
+@pytest.mark.filterwarnings("ignore:adjust applies only to the first job")
 def test_a_trainer_counts_its_own_steps_in_a_further_job() -> None:
     trainer = trainer_of(Growing(), save_steps=540)
     lockstep.torch.fit(trainer, **PLAN)

@@ -277,7 +277,7 @@ def test_transformer_with_masks() -> None:
 
 
 def test_random_integers_must_fit_float32() -> None:
-    with pytest.raises(lockstep.InvalidJob, match="aten.randint needs bounds"):
+    with pytest.raises(lockstep.InvalidJob, match="aten.randint has bounds that are not supported"):
         saved(Probe(lambda x: x * (torch.randint(2**31, x.shape) % 3)))
 
 
