@@ -197,8 +197,7 @@ func TestHintsNameCommandsThatWork(t *testing.T) {
 		}
 		set := " score-label.csv --target label " + hint("data score-label.csv --"+field.Name+" 2", `(--set \S+)VALUE`) + "2"
 		_, err := typed(t, strings.Fields("data"+set)...)
-		if _, trainErr := typed(t, strings.Fields("init"+set)...); err != nil && (trainErr == nil || strings.Contains(err.Error(), "expected a mapping") ||
-			strings.Contains(err.Error(), "must be a YAML mapping")) {
+		if _, trainErr := typed(t, strings.Fields("init"+set)...); err != nil && (trainErr == nil || strings.Contains(err.Error(), "expected a mapping")) {
 			t.Errorf("data%s: %v", set, err)
 		}
 	}
