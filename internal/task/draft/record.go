@@ -36,7 +36,7 @@ func (d *Draft) Attribute(path string, origin defaults.Origin, reason string) {
 }
 
 // Note adds a message for the user about a side effect of a setting that the job specifies. The message must begin with
-// its cause, such as "groups is named", followed by a comma. Only the first message for each cause is kept.
+// its cause, such as "the job sets groups", followed by a comma. Only the first message for each cause is kept.
 func (d *Draft) Note(line string) {
 	record := defaults.Of(d.Spec)
 	cause, _, _ := strings.Cut(line, ",")

@@ -221,7 +221,7 @@ func (n *tableNet) training() draft.AutoTraining {
 	if n.calibrated && n.Auto.TextEncoder != "" && n.records < fewTexts {
 		t.LastEpoch = !n.Has("data.validation")
 		if !t.LastEpoch && !n.Has("early_stop") {
-			n.Note("the job sets data.validation, so early stopping (early_stop.patience) is turned on; otherwise the model of the last epoch would be kept")
+			n.Note("the job has a validation set (data.validation), so early stopping (early_stop.patience) is turned on; otherwise the model of the last epoch would be kept")
 		}
 	}
 	t.Steps = min(maxTableSteps, maxTableMACs/(n.macs*t.Batch))
