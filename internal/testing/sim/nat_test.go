@@ -61,7 +61,7 @@ func TestUnreachableWorkersTrain(t *testing.T) {
 		reason      string
 		relays      bool
 	}{
-		"one": {site{workers: 3, nat: []string{"w3"}}, []string{"w3"}, "address within 1s", false},
+		"one": {site{workers: 3, nat: []string{"w3"}}, []string{"w3"}, "could be opened within 1s", false},
 		"all": {site{workers: 4, nat: []string{"w1", "w2", "w3", "w4"}}, []string{"w1", "w2", "w3", "w4"}, "no connection", true},
 		"the address of another worker": {site{workers: 3, nat: []string{"w2", "w3"}, equip: func(m *machine) { m.advertise = "10.0.2.1:7400" }},
 			[]string{"w2", "w3"}, "another worker, w1,", true},

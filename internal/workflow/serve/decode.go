@@ -177,7 +177,7 @@ func (c *fieldCheck) checkMember(path, name string, value []byte, of reflect.Typ
 // ignore records a warning that a request field was ignored.
 func (c *fieldCheck) ignore(path string) {
 	if len(c.warnings) < maxIgnored {
-		c.warnings = append(c.warnings, path+": this field is not supported, and was ignored")
+		c.warnings = append(c.warnings, path+": is not supported, and was ignored")
 	} else if len(c.warnings) == maxIgnored {
 		c.warnings = append(c.warnings, "more fields were ignored")
 	}

@@ -57,7 +57,7 @@ func TestEveryFieldIsAppliedNamedOrRefused(t *testing.T) {
 		got := w.Body.String()
 		ok := w.Code == 200 && !strings.Contains(got, "was ignored")
 		if field, ignored := strings.CutPrefix(c.field, "~"); ignored {
-			ok = w.Code == 200 && strings.Count(got, `"`+field+": this field is not supported, and was ignored") == 1
+			ok = w.Code == 200 && strings.Count(got, `"`+field+": is not supported, and was ignored") == 1
 		} else if field != "" {
 			ok = w.Code == 400 && strings.Contains(got, `"`+field+": ")
 		}
