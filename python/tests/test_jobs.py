@@ -163,7 +163,7 @@ def test_cancel_resume_and_deadline(client: lockstep.Client) -> None:
     with pytest.raises(lockstep.DeadlineExceeded, match="timeout of 0.2 s"):
         job.wait(timeout=0.2)
     Path("model.safetensors").write_text("earlier")
-    with pytest.raises(lockstep.FailedPrecondition, match="is no longer finished"):
+    with pytest.raises(lockstep.FailedPrecondition, match="once it has succeeded"):
         job.download("model.safetensors")
     assert [(file.name, file.read_text()) for file in Path().iterdir()] == [("model.safetensors", "earlier")]
     assert job.cancel().state == "cancelled"
@@ -175,7 +175,7 @@ def test_cancel_resume_and_deadline(client: lockstep.Client) -> None:
 
 def test_unfinished_model(client: lockstep.Client) -> None:
     job = client.submit(job_for(houses(50), epochs=1_000_000))
-    with pytest.raises(lockstep.FailedPrecondition, match="is no longer finished"):
+    with pytest.raises(lockstep.FailedPrecondition, match="once it has succeeded"):
         job.download("final.safetensors")
     deadline = time.monotonic() + TIMEOUT
     while not any("checkpoint" in event.message for event in job.logs()) and time.monotonic() < deadline:
