@@ -67,7 +67,7 @@ def predict_in_onnxruntime(model: Path, classes: list[str], files: list[Path]) -
 
 
 def predict_in_lockstep(lockstep: Path, model: Path, precision: str, files: list[Path]) -> list[str]:
-    command = [lockstep, "predict", model, *files, "--precision", precision, "--threads", "1", "--json"]
+    command: list[str | Path] = [lockstep, "predict", model, *files, "--precision", precision, "--threads", "1", "--json"]
     lines = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
     return [json.loads(line)["class"] for line in lines]
 
