@@ -213,9 +213,9 @@ func (p trainingFitter) checkInt8() {
 	case slices.ContainsFunc(p.Params, func(prm Param) bool { return prm.Factor == 0 && prm.quantizable() }):
 		p.Warnings.Addf("precision", "int8 has no effect: tensors whose names begin with %q stay in float32", constantPrefix)
 	case p.Trained == p.Size:
-		p.errs.Addf("precision", "int8 applies only to frozen weights, and this job trains all of its weights; use %s, "+
-			"use %s (or frozen) for a pretrained model, freeze layers with lr_factor: 0, or remove precision%s",
-			remedy.Set("precision", "mixed"), remedy.Set("model.mode", "lora"), remedy.OnCommandLine("use --precision int8 to run a trained model in int8"))
+		p.errs.Addf("precision", "int8 applies only to frozen weights, and this job trains all of its weights; use %s to train them with int8 products. "+
+			"To keep int8, freeze some layers with lr_factor: 0, or a pretrained model with %s (or lora, for a transformer)%s",
+			remedy.Set("precision", "mixed"), remedy.Set("model.mode", "frozen"), remedy.OnCommandLine("use --precision int8 to run a trained model in int8"))
 	default:
 		p.errs.Addf("precision", "int8 applies only to frozen dense and attention layers with at least %d inputs and outputs, "+
 			"and to frozen %s; this job has none, so remove precision", tensor.Int8Block, p.Precision().Int8Convolutions())

@@ -57,6 +57,12 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 // frozen weights: it is not copied if the new job may train those weights.
 func (h *heir) adoptPrecision() {
 	old := h.old.Job
+
+	// A ResNet gets mixed precision only for training its convolutions. If they are frozen now, it would quantize them.
+	if old.Net.Mixed && old.Net.Int8Taps && hasMode(old, pretrained.Full) && h.Value("model[0].pretrained.mode") == string(pretrained.Frozen) {
+		return
+	}
+
 	frozen := len(old.Pretrained) == 0 && !h.Has("groups")
 	for _, p := range old.Pretrained {
 		frozen = frozen || p.Mode != pretrained.Full && h.Value("model[0].pretrained.mode") != string(pretrained.Full)

@@ -125,7 +125,11 @@ func writeImages(t *testing.T, root string) {
 func writeModel(t *testing.T, root, name string) {
 	j, err := prepare.New(t.Context(), resolve.WithVersion(decode(t, ownJobs()[name]), defaults.Release07), root)
 	noError(t, err)
+	writeModelOf(t, j, root, name)
+}
 
+// writeModelOf writes the untrained model of a job to NAME.safetensors.
+func writeModelOf(t *testing.T, j *prepare.Job, root, name string) {
 	engine, err := tensor.New(tensor.Config{Threads: 1})
 	noError(t, err)
 	defer engine.Close()

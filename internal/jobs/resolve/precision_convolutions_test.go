@@ -91,3 +91,16 @@ global_batch: 8
 		})
 	}
 }
+
+func TestContinuedResNetIsNotQuantizedWhenFrozen(t *testing.T) {
+	const data = "data: {format: images, train: photos, size: 32}\n"
+	root := wideResNet(t)
+	writeModelOf(t, resolved(t, root, data+"model: {pretrained: ., mode: full}\n"), root, "tuned")
+
+	for mode, want := range map[string]bool{"full": true, "frozen": false} {
+		j := resolved(t, root, data+"model: {pretrained: tuned.safetensors, mode: "+mode+"}\n")
+		if j.Spec.Net.Mixed != want {
+			t.Errorf("with the mode %s, mixed precision is %t, want %t", mode, j.Spec.Net.Mixed, want)
+		}
+	}
+}

@@ -246,7 +246,7 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 		if i := slices.Index(kept, "epochs"); i >= 0 && r.given.Has("steps") {
 			kept[i] = "steps"
 		}
-		d.Note(fmt.Sprintf("the scaling plan keeps your %s, so it may choose other values for %s and another number of machines; to let it change all of them, use %s%s",
+		d.Note(fmt.Sprintf("the scaling plan keeps your %s, so it may choose other values for %s and for the planned number of machines; to let it change all of them, use %s%s",
 			strings.Join(kept, ", "), strings.Join(open, ", "), remedy.Set("scale.adjust", c.named), remedy.OnCommandLine("--adjust does the same")))
 	}
 	d.Replace("scale.adjust", nil)
