@@ -1,6 +1,6 @@
 name: convnext
 version: "0.12"
-data: {format: images, train: photos, size: 224}
+data: {format: images, train: photos, size: 224, stretch: false}
 model:
   - conv2d: {filters: 96, kernel: 4, stride: 4}
   - repeat: {layers: [{reshape: [96, -1]}, transpose, layer_norm, transpose, {reshape: [96, 56, 56]}]}
