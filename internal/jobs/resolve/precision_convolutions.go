@@ -19,8 +19,9 @@ const (
 	// minTapFraction is the fraction that int8 must cover. ResNets lie above it. Networks of depthwise convolutions lie
 	// below it, and spend most of their time on passes over memory.
 	minTapFraction = 0.8
-	// maxSlowerFraction is the fraction that may be slower in int8. ResNets lie below it, and U-Nets above it.
-	maxSlowerFraction = 0.5
+	// maxSlowerFraction is the fraction that may be slower in int8. At 224 pixels, ResNet-50 lies below it, while
+	// ResNet-18, ResNet-34 and U-Nets lie above it.
+	maxSlowerFraction = 0.3
 )
 
 // suitsMixedConvolutions reports whether the job trains a network that consists mostly of convolutions which gain from
