@@ -45,7 +45,7 @@ func (p costModel) total() cost.Network {
 		}
 		// Count separately the operations that run in int8, so that the estimate can apply their speedup.
 		switch frozen := p.Precision().inInt8(n); {
-		case frozen && p.Precision().MixesInt8(n) && !p.Params[n.ParamIndices[0]].filters, frozen && p.Precision().byTaps(n):
+		case frozen && p.Precision().MixesInt8(n) && !p.Params[n.ParamIndices[0]].filters:
 			c.Int8Mixed += p.weightProducts(n, passes)
 		case frozen:
 			c.Int8 += p.weightProducts(n, passes)
