@@ -3,7 +3,7 @@
     python bench/int8_photos.py LOCKSTEP MODEL FOLDER
 
 MODEL is a ResNet-18 that lockstep has fully fine-tuned at 224 pixels. FOLDER has one subfolder of JPEG files for each of
-its classes. onnxruntime runs the model's ONNX export, which it quantizes statically, with one scale for each filter.
+its classes, and no two files have the same name. onnxruntime runs the model's ONNX export, which it quantizes statically, with one scale for each filter.
 The times include decoding and resizing the photos. They leave out the start of each program, which is measured by
 predicting a single photo.
 """
@@ -67,9 +67,11 @@ def predict_in_onnxruntime(model: Path, classes: list[str], files: list[Path]) -
 
 
 def predict_in_lockstep(lockstep: Path, model: Path, precision: str, files: list[Path]) -> list[str]:
-    command: list[str | Path] = [lockstep, "predict", model, *files, "--precision", precision, "--threads", "1", "--json"]
+    source = files[0] if len(files) == 1 else files[0].parent.parent
+    command: list[str | Path] = [lockstep, "predict", model, source, "--precision", precision, "--threads", "1", "--json"]
     lines = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
-    return [json.loads(line)["class"] for line in lines]
+    classes = {Path(row["file"]).name: row["class"] for row in map(json.loads, lines)}
+    return [classes[file.name] for file in files]
 
 
 def measure(predict: Predictor, files: list[Path]) -> tuple[float, list[str]]:

@@ -107,6 +107,7 @@ nav:
           - bench/results/README.md
           - bench/results/one-machine.md
           - bench/results/mixed-precision.md
+          - bench/results/images.md
           - bench/results/default-models.md
           - bench/results/text-heads.md
           - bench/results/multi-label.md
