@@ -271,16 +271,17 @@ def test_accumulation(case: str) -> None:
     assert_same(ours, theirs, *(() if "max_steps" in options else ["val_loss"]))
 
 
+class Collecting(Classifier):
+    losses: list[float]
+
+    def on_train_start(self) -> None:
+        self.losses = []
+
+    def on_train_batch_end(self, outputs: Any, *_: Any) -> None:
+        self.losses.append(outputs["loss"].item())
+
+
 def test_accumulation_logs_the_mean_loss_of_the_batches_of_an_update() -> None:
-    class Collecting(Classifier):
-        losses: list[float]
-
-        def on_train_start(self) -> None:
-            self.losses = []
-
-        def on_train_batch_end(self, outputs: Any, *_: Any) -> None:
-            self.losses.append(outputs["loss"].item())
-
     ours, theirs = (torch.tensor(x.lightning_module.losses) for x in compare(Collecting, accumulate_grad_batches=4, max_epochs=1))
     torch.testing.assert_close(ours, torch.cat([x.mean().expand(len(x)) for x in theirs.split(4)]))
 
@@ -367,8 +368,29 @@ class Stream(IterableDataset[Any]):
         return zip(X[:44], Y[:44], strict=True)
 
 
+class SizedStream(Stream):
+    def __init__(self, length: int) -> None:
+        self.length = length
+
+    def __len__(self) -> int:
+        return self.length
+
+
+@pytest.mark.parametrize("length", [44, 48], ids=["exact", "estimated"])
+def test_accumulation_of_a_stream_with_a_length(length: int) -> None:
+    assert_same(*compare(accumulate_grad_batches=2, data=lambda: [DataLoader(SizedStream(length), 8), validation()]), "val_loss")
+
+
 def test_accumulation_of_a_stream() -> None:
-    assert_same(*compare(accumulate_grad_batches=4, data=lambda: [DataLoader(Stream(), 8), validation()]), "val_loss")
+    trainers = compare(Collecting, accumulate_grad_batches=4, data=lambda: [DataLoader(Stream(), 8), validation()])
+    assert_same(*trainers, "val_loss")
+
+    ours, theirs = (torch.tensor(x.lightning_module.losses) for x in trainers)
+    torch.testing.assert_close(ours, torch.cat([x.mean().expand(len(x)) for x in theirs.split([4, 2] * 3)]))
+
+
+def test_the_summed_loss_of_the_short_batch_of_a_stream() -> None:
+    assert_same(*compare(Summed, data=lambda: [DataLoader(Stream(), 8), validation()]), "train_loss_step", "train_loss_epoch")
 
 
 def test_a_stream_that_the_module_provides() -> None:
@@ -476,9 +498,16 @@ class Smoothing(pl.Callback):
         weights -= module.net[0].bias.numel()
         module.log_dict({"seen": float(self.batches_seen), "smoothed": self.smoothed_loss, "weights": float(weights)})
 
+    def on_train_epoch_end(self, trainer: Any, module: Any) -> None:
+        module.log("seen_in_epoch", float(self.batches_seen))
+        self.batches_seen = 0
+
+    def state_dict(self) -> dict[str, Any]:
+        return {"smoothed": self.smoothed_loss}
+
 
 def test_a_batch_hook_that_keeps_statistics() -> None:
-    assert_same(*compare(Classifier, lambda: [Smoothing()]), "seen", "smoothed", "val_loss")
+    assert_same(*compare(Classifier, lambda: [Smoothing()]), "seen", "seen_in_epoch", "smoothed", "val_loss")
 
 
 class Ramping(pl.Callback):
@@ -489,6 +518,48 @@ class Ramping(pl.Callback):
 
     def on_train_batch_end(self, *_: Any) -> None:
         self.ramp += 0.1
+
+
+class CountingUpdates(pl.Callback):
+    """Its count would stay 0, because gradient hooks are not called."""
+
+    def __init__(self) -> None:
+        self.updates_seen = 0
+
+    def on_before_optimizer_step(self, *_: Any) -> None:
+        self.updates_seen += 1
+
+    def on_train_epoch_end(self, trainer: Any, module: Any) -> None:
+        module.log("updates", float(self.updates_seen))
+
+
+class Budget(pl.Callback):
+    """It would count the tokens of sample batches, and stop by that count."""
+
+    def __init__(self) -> None:
+        self.tokens_spent = 0
+
+    def on_train_batch_end(self, trainer: Any, module: Any, outputs: Any, batch: Any, *_: Any) -> None:
+        self.tokens_spent += batch[0].numel()
+
+    def on_train_epoch_end(self, trainer: Any, module: Any) -> None:
+        trainer.should_stop = self.tokens_spent > 500
+
+
+class Thawing(pl.Callback):
+    """Its count reaches the training through a second number."""
+
+    def __init__(self) -> None:
+        self.records_seen, self.thawed_fraction = 0, 0.0
+
+    def on_train_batch_end(self, trainer: Any, module: Any, outputs: Any, batch: Any, *_: Any) -> None:
+        self.records_seen += len(batch[0])
+
+    def on_train_epoch_end(self, *_: Any) -> None:
+        self.thawed_fraction = self.records_seen / 80
+
+    def on_train_epoch_start(self, trainer: Any, module: Any) -> None:
+        module.net[0].requires_grad_(self.thawed_fraction > 1)
 
 
 class Averaging(pl.Callback):
@@ -557,7 +628,11 @@ REFUSALS = {
     "manual optimization.*remove automatic_optimization": {"kind": Manual},
     "Clamping.on_before_optimizer_step may change the training": {"kind": Clamping},
     "Decaying.on_train_batch_start may change the training": {"callbacks": lambda: [Decaying()]},
-    "Ramping.on_train_batch_end may change": {"callbacks": lambda: [Ramping()], "kind": with_factor(lambda x, *_: x.trainer.callbacks[0].ramp)},
+    "Ramping.on_train_batch_end updates self.ramp.*<lambda>": {"callbacks": lambda: [Ramping()], "kind": with_factor(lambda x, *_: x.trainer.callbacks[0].ramp)},
+    "CountingUpdates.on_before_optimizer_step updates self.updates_seen.*not called": {"callbacks": lambda: [CountingUpdates()]},
+    "Budget.on_train_batch_end updates self.tokens_spent.*Budget.on_train_epoch_end": {"callbacks": lambda: [Budget()]},
+    "may affect self.thawed_fraction.*Thawing.on_train_epoch_start": {"callbacks": lambda: [Thawing()]},
+    'updates self.batches_seen.*monitors "seen"': {"callbacks": lambda: [Smoothing(), pl.callbacks.EarlyStopping("seen")]},
     "Averaging.on_train_batch_end may change": {"callbacks": lambda: [Averaging()]},
     "overrides optimizer_step.*LambdaLR": {"kind": type("Warm", (Classifier,), {"optimizer_step": lambda *_: None})},
     "StochasticWeightAveraging.*AveragedModel": {"callbacks": lambda: [pl.callbacks.StochasticWeightAveraging(0.01)]},

@@ -93,6 +93,7 @@ class Callbacks:
     scaled: Sequence[int] = ()  # like every, but a plan keeps their fraction of the training
     cursor: Cursor | None = None  # at which the call begins
     logger: Logger | None = None
+    on_short_step: Callable[[int, int], None] | None = None  # gets a fed step that is not full and its records, before logger gets its loss
     follower: Follower | None = None
     only_logs: bool = False  # the logger can do the work of on_epoch, unless the job needs the script anyway
     calls_step: bool = False  # they call the step themselves, so its lists and counters must not keep the checks of fit
@@ -173,6 +174,11 @@ class Epochs:
             self._load(file, steps, is_final=is_last)
 
     def _log(self, losses: dict[int, float]) -> None:
+        if self.feeder and self._callbacks.on_short_step:
+            for step in losses:
+                if records := self.feeder.short_records(step):
+                    self._callbacks.on_short_step(self._start + step, records)
+
         assert self._callbacks.logger
         self._callbacks.logger({self._start + step: loss for step, loss in losses.items()})
 

@@ -118,6 +118,10 @@ class Feeder:
         if self._position(steps) < self._preview.total_steps():
             self._stream.abandon(self._first_state, steps)
 
+    def short_records(self, step: int) -> int | None:
+        """Return the records of a step, which counts from 1, if it is known to be short. The job must not join steps."""
+        return self._stream.short_steps.get(self._position(step) - 1)
+
     def _position(self, steps: int) -> int:
         return self._start + self._preview.joining.unjoined(steps)
 

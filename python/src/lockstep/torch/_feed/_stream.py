@@ -35,6 +35,8 @@ class Stream:
         self._flatten, self._continuous = flatten, continuous
         self.position = 0  # the next step
         self.pass_steps = 0  # of the last pass that has ended
+        self.short_steps: dict[int, int] = {}  # by position, the records of each step that was not full
+        self._full_size = size or getattr(source.loader, "batch_size", None) or 0
 
         parts = parts_of(source.loader)
         self._generators = Generators(parts)
@@ -57,6 +59,8 @@ class Stream:
                 step = next(self._steps)
             if step:
                 self.fingerprint.note(self.position, step)
+                if records_of(step) < self._full_size:
+                    self.short_steps[self.position] = records_of(step)
         self.position += bool(step)
         return step
 

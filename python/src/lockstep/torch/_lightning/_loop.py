@@ -11,6 +11,8 @@ from itertools import islice
 from types import SimpleNamespace
 from typing import Any
 
+from torch.utils.data import IterableDataset
+
 from lockstep._errors import InvalidJob
 from lockstep._model import Model
 from lockstep._progress import say
@@ -177,6 +179,7 @@ class _Loop:
             first_step=self._first,
             first_epoch=trainer.current_epoch,
             logger=lambda losses: self._replay.losses.update({self._first + step: loss for step, loss in losses.items()}),
+            on_short_step=lambda step, records: self._replay.short_steps.update({self._first + step: records}),
             calls_step=True,
         )
 
@@ -225,8 +228,9 @@ def _loader_of(trainer: Any) -> tuple[Any, tuple[int, int]]:
         )
 
     size = last = getattr(loader, "batch_size", None) or 1
-    with suppress(TypeError, AttributeError):  # a stream has no length
-        last = max(1, min(size, len(loader.sampler) - size * (trainer.num_training_batches - 1)))
+    with suppress(TypeError, AttributeError):  # a stream may have no length
+        records = len(loader.dataset if isinstance(loader.dataset, IterableDataset) else loader.sampler)
+        last = max(1, min(size, records - size * (trainer.num_training_batches - 1)))
     is_whole = loader is combined.flattened[0] and trainer.num_training_batches == (length(loader) or math.inf)
     return loader if is_whole else _Limited(combined, trainer.num_training_batches), (size, last)
 
@@ -236,6 +240,10 @@ def _accumulation_of(trainer: Any, sizes: tuple[int, int]) -> Accumulation | Non
     batches, per_update = trainer.num_training_batches, trainer.accumulate_grad_batches
     if per_update == 1:
         return None
+
+    loader = trainer.train_dataloader
+    if isinstance(getattr(loader, "dataset", None), IterableDataset):  # its length may be an estimate, so any update may be short
+        return Accumulation(sizes[0], per_update, is_even=False)
 
     full_updates = 0 if math.isinf(batches) else (batches - (sizes[0] != sizes[1])) // per_update
     is_even = full_updates * per_update == batches or 0 < trainer.max_steps <= full_updates

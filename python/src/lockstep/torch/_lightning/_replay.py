@@ -35,6 +35,7 @@ class Replay:
         self._trainer, self._loop = trainer, trainer.fit_loop.epoch_loop
         self._step, self._samples, self._sizes = step, samples, sizes
         self.losses: dict[int, float] = {}  # of the steps that the loop has not seen
+        self.short_steps: dict[int, int] = {}  # the records of the steps that the loader has not filled. A stream shows them only then
         self.is_sum = False  # the job sums over the records of an update, and reports that sum divided by their number
         self.scheduler: Any = None  # the one that fit steps itself
         self.is_finished = False  # Lightning would train no further
@@ -107,7 +108,8 @@ class Replay:
         trainer, loop = self._trainer, self._loop
         batches = loop.batch_progress.current.ready + 1  # of the epoch, with this one
         self.done = batches == trainer.num_training_batches
-        is_last = trainer.global_step + 1 == self._target and (self.done or batches % trainer.accumulate_grad_batches == 0)
+        ends_update = self.done or batches % trainer.accumulate_grad_batches == 0 or self._ends_stream(batches)
+        is_last = trainer.global_step + 1 == self._target and ends_update
         self.done |= is_last and self._ends_pass
 
         groups = trainer.optimizers[0].param_groups
@@ -122,6 +124,18 @@ class Replay:
             loop.advance(self)
         loop.on_advance_end(self)
         loop.on_iteration_done()
+
+    def _ends_stream(self, batches: int) -> bool:
+        """Report whether some batches of an epoch complete the short last update of a loader without a length."""
+        trainer = self._trainer
+        records = self.short_steps.get(trainer.global_step + 1)
+        if not (records and self._ends_pass and math.isinf(trainer.num_training_batches)):
+            return False
+
+        # The job waits only at multiples of a number of steps. To validate there, a count across epochs needs full updates.
+        if trainer.enable_validation and trainer.check_val_every_n_epoch is None:
+            return False
+        return batches % trainer.accumulate_grad_batches == math.ceil(records / self._sizes[0])
 
     def _restore_rates(self) -> None:
         _set_rates(self._trainer.optimizers[0].param_groups, self._present_rates)
@@ -156,19 +170,24 @@ class Replay:
         if number not in self.losses:
             return self._outputs
 
-        size = self._sizes[self.done]
-        loss = torch.tensor(self.losses[number] * (trainer.accumulate_grad_batches * self._mean_size() if self.is_sum else 1))
+        records, full = self._update_records(), self._sizes[0]
+        size = max(0, min(full, records - full * (self._loop.batch_idx % trainer.accumulate_grad_batches)))
+        mean_size = records / math.ceil(records / full)
+        loss = torch.tensor(self.losses[number] * (trainer.accumulate_grad_batches * mean_size if self.is_sum else 1))
         with replaced(module, "_current_fx_name", "training_step"):
             for name in step.loss_names:
                 log(name, loss, **step.logged[name][1] | {"batch_size": size})
         return {**self._outputs, "loss": loss / trainer.accumulate_grad_batches}
 
-    def _mean_size(self) -> float:
-        """Return the mean number of records in the batches of the present update."""
+    def _update_records(self) -> int:
+        """Return the number of records in the present update."""
         trainer, (full, last) = self._trainer, self._sizes
+        if records := self.short_steps.get(trainer.global_step + 1):
+            return records
+
         first = self._loop.batch_idx - self._loop.batch_idx % trainer.accumulate_grad_batches
         left = trainer.num_training_batches - first
-        return full - (full - last) / left if left <= trainer.accumulate_grad_batches else full
+        return full * (left - 1) + last if left <= trainer.accumulate_grad_batches else full * trainer.accumulate_grad_batches
 
     def _step_schedulers(self, **options: Any) -> None:
         """Replace _update_learning_rates. If another scheduler than that of fit changes a rate, a further job follows the change."""

@@ -9,8 +9,7 @@ import sys
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import cache, partial
-from types import CodeType, FunctionType
+from types import CodeType, FunctionType, MethodType
 from typing import Any
 
 from torch.optim.lr_scheduler import LRScheduler
@@ -29,6 +28,8 @@ UNACCUMULATED = "remove accumulate_grad_batches, and make the loader's batches t
 _BETWEEN_EPOCHS = "move that code to on_train_epoch_start or on_train_epoch_end"
 _BATCH_HOOKS = ("on_train_batch_start", "on_train_batch_end")
 _GRADIENT_HOOKS = ("on_before_zero_grad", "on_before_backward", "on_after_backward", "on_before_optimizer_step")
+_UNCALLED_HOOKS = (*_GRADIENT_HOOKS, "optimizer_zero_grad")
+_SAVING_HOOKS = ("state_dict", "on_save_checkpoint")
 # The methods of a module that make up an update, with the remedies for overriding them.
 _UPDATE_METHODS = {
     "backward": "compute the whole loss in training_step",
@@ -121,8 +122,10 @@ def check_hooks(trainer: Any) -> None:
 
     for owner, hook in _step_hooks(trainer):
         title = f"{type(owner).__name__}.{hook}"
-        if not _only_logs(getattr(owner, hook), module):
+        counters: list[str] = []
+        if not _only_logs(getattr(owner, hook), module, counters):
             raise InvalidJob(f"{title} may change the training in every step, but workers run no Python; let it only log, or {_BETWEEN_EPOCHS}")
+        _check_counters(trainer, owner, hook, counters)
         if hook not in _BATCH_HOOKS:
             warn(f"{title} is not called, because the gradients stay on the workers")
 
@@ -130,9 +133,7 @@ def check_hooks(trainer: Any) -> None:
 def check_monitors(trainer: Any, sampled: Sequence[str]) -> None:
     """Refuse decisions that rest on a metric of training_step which is measured only on sample batches."""
     names = {name + suffix for name in sampled for suffix in ("", "_step", "_epoch")}
-    monitors = [(x, x.monitor) for x in trainer.callbacks if derives(x, "EarlyStopping", "ModelCheckpoint")]
-    monitors += [(x.scheduler, x.monitor) for x in trainer.lr_scheduler_configs if x.reduce_on_plateau]
-    for owner, name in monitors:
+    for owner, name in _monitors(trainer):
         if name in names:
             raise InvalidJob(
                 f'{type(owner).__name__} monitors "{name}" of training_step, but workers report only the loss; '
@@ -154,17 +155,26 @@ def check_accumulation(network: Network) -> None:
         )
 
 
+def _monitors(trainer: Any) -> list[tuple[Any, str | None]]:
+    """Return the callbacks and schedulers that decide by a logged metric, each with the name of its metric."""
+    monitors = [(x, x.monitor) for x in trainer.callbacks if derives(x, "EarlyStopping", "ModelCheckpoint")]
+    return monitors + [(x.scheduler, x.monitor) for x in trainer.lr_scheduler_configs if x.reduce_on_plateau]
+
+
 def _step_hooks(trainer: Any) -> Iterator[tuple[Any, str]]:
     """Yield the hooks that Lightning would call in every step, except for those that are known to leave the training alone."""
     for owner in (trainer.lightning_module, *trainer.callbacks):
-        for hook in (*_BATCH_HOOKS, *_GRADIENT_HOOKS, "optimizer_zero_grad"):
+        for hook in (*_BATCH_HOOKS, *_UNCALLED_HOOKS):
             is_known = derives(owner, "ProgressBar") or (derives(owner, *_WATCHERS) and package_of(getattr(owner, hook, None)) in LIGHTNING)
             if overrides(owner, hook) and not is_known:
                 yield owner, hook
 
 
-def _only_logs(function: Any, module: Any, callers: tuple[Any, ...] = ()) -> bool:
-    """Judge a hook by its source, and by that of the script's own functions which it calls."""
+def _only_logs(function: Any, module: Any, counters: list[str], callers: tuple[Any, ...] = ()) -> bool:
+    """Judge a hook by its source, and by that of the script's own functions which it calls.
+
+    A callback may also update its own numbers. Their names are added to counters, for _check_counters.
+    """
     try:
         source = ast.parse(textwrap.dedent(inspect.getsource(function)))
     except (OSError, TypeError, SyntaxError):  # the source is not available
@@ -175,25 +185,79 @@ def _only_logs(function: Any, module: Any, callers: tuple[Any, ...] = ()) -> boo
     names = function.__globals__ | dict.fromkeys(inspect.signature(function).parameters, module) | {"self": owner}
     called = [_resolved(node.func, names) for node in ast.walk(source) if isinstance(node, ast.Call)]
     own = [x for x in called if (inspect.isfunction(x) or inspect.ismethod(x)) and not is_installed(x) and x not in (function, *callers)]
-    is_harmless = only_logs(source, may_return=bool(callers), is_statistic=cache(partial(_is_statistic, owner, module)))
-    return is_harmless and all(_only_logs(x, module, (*callers, function)) for x in own)
+
+    def is_counter(name: str) -> bool:
+        is_number = derives(owner, "Callback") and isinstance(vars(owner).get(name), int | float)
+        if is_number and name not in counters:
+            counters.append(name)
+        return is_number
+
+    is_harmless = only_logs(source, may_return=bool(callers), is_statistic=is_counter)
+    return is_harmless and all(_only_logs(x, module, counters, (*callers, function)) for x in own)
 
 
-def _is_statistic(callback: Any, module: Any, name: str) -> bool:
-    """Report whether an attribute of a callback is a number that only hooks read, such as a counter or a timestamp.
+def _check_counters(trainer: Any, callback: Any, hook: str, counters: list[str]) -> None:
+    """Refuse the numbers that a callback updates in every step, such as counters and timestamps, unless they only feed the log.
 
-    A batch hook may update such a number, because the hooks still run once for each batch and in order. The workers would miss
-    the updates if the loss, the loader or a scheduler read it. They can reach the callback in many ways, including through the
-    trainer, so this function searches all of the script's functions for the name.
+    These numbers may differ from Lightning's, because a batch hook runs late and gets sample batches, and a gradient hook does
+    not run at all. The loss, the loader, a scheduler or another hook can reach the callback in many ways, including through the
+    trainer, so this function searches all of the script's functions for each name.
     """
-    if not derives(callback, "Callback") or not isinstance(vars(callback).get(name), int | float):
-        return False
+    if not counters:
+        return
 
-    hooks = {hook for base in type(callback).__mro__ if base.__name__ == "Callback" and package_of(base) in LIGHTNING for hook in vars(base)}
+    module = trainer.lightning_module
+    hooks = {name for base in type(callback).__mro__ if base.__name__ == "Callback" and package_of(base) in LIGHTNING for name in vars(base)}
     packages = {package_of(callback), package_of(module)}  # the script itself may be installed
     functions = [x for x in gc.get_objects() if type(x) is FunctionType and isinstance(x.__module__, str)]
     own = [x for x in functions if package_of(x) in packages or not is_installed(x)]
-    return all(hooks.issuperset(_readers(x.__code__, name)) for x in own)
+
+    updated = set(counters)
+    advice = (
+        "That number can differ from Lightning's, because workers run no Python; only log it, and decide by trainer.global_step, "
+        "trainer.current_epoch or a validation metric"
+    )
+    for name in counters:  # the list grows if a reader updates further numbers, which may depend on this one
+        subject = f"{type(callback).__name__}.{hook} {'updates' if name in updated else 'may affect'} self.{name}"
+        for function in own:
+            readers = set(_readers(function.__code__, name))
+            is_hook = function.__code__.co_name in readers & hooks
+            if is_hook and function.__code__.co_name in _SAVING_HOOKS:
+                continue
+            if not readers <= hooks or (is_hook and not _only_logs(_bound(function, trainer), module, counters)):
+                raise InvalidJob(f"{subject}, and {function.__qualname__} may use it to change the training. {advice}")
+            if not is_hook:
+                continue
+
+            if hook in _UNCALLED_HOOKS and function.__code__.co_name not in _UNCALLED_HOOKS:
+                raise InvalidJob(
+                    f"{subject}, which {function.__qualname__} reads, but {hook} is not called, because the gradients stay on "
+                    "the workers; count in on_train_batch_end, or use trainer.global_step"
+                )
+            metrics = {text + suffix for text in _strings_beside(function, name) for suffix in ("", "_step", "_epoch")}
+            for owner, monitor in _monitors(trainer):
+                if monitor in metrics:
+                    raise InvalidJob(f'{subject}, and {type(owner).__name__} monitors "{monitor}", which depends on it. {advice}')
+
+
+def _bound(function: FunctionType, trainer: Any) -> Any:
+    """Return a function as a method of the module or the callback whose class defines it, if there is one."""
+    for owner in (trainer.lightning_module, *trainer.callbacks):
+        if any(inspect.unwrap(vars(kind).get(function.__name__, object)) is function for kind in type(owner).__mro__):
+            return MethodType(function, owner)
+    return function
+
+
+def _strings_beside(function: FunctionType, attribute: str) -> set[str]:
+    """Return the strings in a hook's statements that use an attribute, also through variables. They include the logged names."""
+    source = ast.parse(textwrap.dedent(inspect.getsource(function)))
+    statements = [list(ast.walk(x)) for x in ast.walk(source) if isinstance(x, ast.Assign | ast.AnnAssign | ast.AugAssign | ast.Expr)]
+    variables, strings = set[str](), set[str]()
+    for nodes in statements * len(statements):  # each round follows at least one more assignment
+        if any(getattr(x, "attr", None) == attribute or getattr(x, "id", None) in variables for x in nodes):
+            variables |= {x.id for x in nodes if isinstance(x, ast.Name) and isinstance(x.ctx, ast.Store)}
+            strings |= {x.value for x in nodes if isinstance(x, ast.Constant) and isinstance(x.value, str)}
+    return strings
 
 
 def _readers(code: CodeType, attribute: str) -> Iterator[str]:
