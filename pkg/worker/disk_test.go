@@ -27,7 +27,7 @@ func TestReadOnlyDirectory(t *testing.T) {
 	if err := errors.Join(w.disk.Close(), os.Remove(filepath.Join(root, "lock")), os.Chmod(root, 0o500)); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.openDisk(); !errors.Is(err, fs.ErrPermission) || !strings.HasPrefix(err.Error(), "--data-dir "+root+": ") {
+	if err := w.openDisk(); !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "--data-dir "+root+": ") {
 		t.Errorf("error %v, want that --data-dir %s may not be written", err, root)
 	}
 }

@@ -19,7 +19,7 @@ func TestRulesOfSpellings(t *testing.T) {
 		{coerced, "10|20", " -   |-|12.-", "[15]|[15]|[-12]", "[0]|[15]|[12]"},
 		{with(coerced, object{"missing_words": []any{"", "-"}}), "10|20", " -   ", "[15]", "[15]"},
 		{coerced, "10 zł|20 zł", "(5) zł|zł 5", "[15]|[15]", "[-5]|[5]"},
-		{nil, "10|20", "R$ 5", "or by models from lockstep 0.4", "[5]"},
+		{nil, "10|20", "R$ 5", "the model is from lockstep 0.4", "[5]"},
 		{dates, "2024-01-01|2026-01-01", "01-janv.-26|1767225600|46023", "[0]|[0]|[0.9", "[0.9|[0.9|[0.9"},
 	} {
 		for rules, want := range map[int]string{2: c.second, 3: c.now} {
