@@ -58,8 +58,10 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 func (h *heir) adoptPrecision() {
 	old := h.old.Job
 
-	// A ResNet gets mixed precision only for training its convolutions. If they are frozen now, it would quantize them.
-	if old.Net.Mixed && old.Net.Int8Taps && hasMode(old, pretrained.Full) && h.Value("model[0].pretrained.mode") == string(pretrained.Frozen) {
+	// A ResNet gets mixed precision only for training its convolutions. If the new job may freeze them, that precision
+	// would quantize them.
+	freezes := hasMode(old, pretrained.Full) && h.Value("model[0].pretrained.mode") == string(pretrained.Frozen)
+	if old.Net.Mixed && old.Net.Int8Taps && (freezes || len(old.Pretrained) == 0 && h.Has("groups")) {
 		return
 	}
 

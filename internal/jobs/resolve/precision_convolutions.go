@@ -35,6 +35,9 @@ func (j *Fitted) suitsMixedConvolutions() bool {
 	if !normalized || !j.convolutional() || !AllowsTaps(j.Spec) || hasMode(j.Spec, pretrained.Frozen) {
 		return false
 	}
+	if width, _ := j.attention(); width > 0 { // A transformer beside the convolutions would need the probe.
+		return false
+	}
 
 	d := &draft.Draft{Spec: j.Spec}
 	d.Set("precision", "mixed")

@@ -69,6 +69,8 @@ global_batch: 8
 		{"own layers without a version", own, "", "float32", false},
 		{"own layers without a version, named", own, "precision=mixed", "mixed", false},
 		{"own layers, narrow", own, "version=0.12 model[1].conv2d.filters=48", "float32", false},
+		{"own layers with attention", strings.Replace(own, "global_avg_pool", "{reshape: [128, 36]}, {attention: {heads: 1}}, flatten", 1),
+			"version=0.12", "float32", false},
 		{"own layers without batch_norm", own, "version=0.12 model[3]=relu", "float32", false},
 		{"own layers that suit only patches", strings.NewReplacer("filters: 128", "filters: 144", "{conv2d: 128}", "{conv2d: {filters: 144, lr_factor: 0}}").Replace(own),
 			"version=0.12 precision=int8", "int8", false},
