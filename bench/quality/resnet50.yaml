@@ -4,3 +4,5 @@ name: resnet50
 data: {format: images, train: train, test: {fraction: 0.2}}
 model: {pretrained: {model: hf://timm/resnet50.a1_in1k, mode: full}}
 steps: 12500
+# The recorded steps are in float32, which was the default before version 0.12.
+precision: float32
