@@ -275,7 +275,7 @@ func TestBadFedBatchesEndTheJob(t *testing.T) {
 	tier.From(t, tier.CI)
 	for want, bad := range map[string][]byte{
 		"step 6: the batch from the data loader does not match the inputs that the job expects: it has 11 records": fedjob.Records(0, fedjob.GlobalBatch+1),
-		"batch for step 6: not a valid safetensors file":                     []byte("text"),
+		"batch for step 6: not a valid safetensors file":                                                           []byte("text"),
 	} {
 		s := startLoader(t, writeFedJob(t, t.TempDir()), "train", "--workers=2")
 		s.batch = func(step int64) []byte {
