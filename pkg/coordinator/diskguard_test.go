@@ -177,13 +177,15 @@ func testFullDiskOfSingleCoordinator(t *testing.T) {
 	full.Store(true)
 	for range 2 {
 		g.refusesJobs("c1", "free disk space in "+g.dirs["c1"])
-		if reads(2); !strings.Contains(g.troubles(), "cannot write its log") {
+		reads(2)
+		if !strings.Contains(g.troubles(), "cannot write its log") {
 			t.Errorf("nodes says %q", g.troubles())
 		}
 		g.stop("c1")
 		g.start("c1", nil)
 	}
-	if reads(2); !strings.Contains(strings.Join(g.get("c1", "b-2").Warnings, ""), "free disk space") {
+	reads(2)
+	if !strings.Contains(strings.Join(g.get("c1", "b-2").Warnings, ""), "free disk space") {
 		t.Error("a job that waits does not name the disk")
 	}
 	if err := g.nodes["c1"].c.raft.Snapshot().Error(); err == nil {

@@ -93,7 +93,8 @@ func TestForgottenCoordinatorsStop(t *testing.T) {
 			for _, id := range []string{"c1", "c2"} {
 				select {
 				case err := <-g.nodes[id].done:
-					if delete(g.nodes, id); !strings.Contains(fmt.Sprint(err), "the coordinator at "+old["c3"]+" was recovered with --forget-others, and has continued without "+id) {
+					delete(g.nodes, id)
+					if !strings.Contains(fmt.Sprint(err), "the coordinator at "+old["c3"]+" was recovered with --forget-others, and has continued without "+id) {
 						t.Errorf("%s ends with %v", id, err)
 					}
 				case <-time.After(patient):

@@ -122,7 +122,8 @@ func TestJobsShareTheirBase(t *testing.T) {
 	if size := d.size("start.safetensors"); size > d.baseSize/10 || c.finish("tiny-1").GetWeightsSha256() != d.sum("whole.safetensors") {
 		t.Errorf("the model has %d bytes without its base of %d, or is not that of train", size, d.baseSize)
 	}
-	if d.fails("download tiny-1 --without-base -o "+baseFile+c.flag(), "holds the frozen base weights"); d.sum(baseFile) != d.baseSum {
+	d.fails("download tiny-1 --without-base -o "+baseFile+c.flag(), "holds the frozen base weights")
+	if d.sum(baseFile) != d.baseSum {
 		t.Fatal("the base was overwritten")
 	}
 	if about, err := c.client.Describe(c.context(), "tiny-2"); err != nil || len(about.GetExamination()) == 0 {
