@@ -50,7 +50,8 @@ func TestTapsChooseConvolutionsByShape(t *testing.T) {
 	if taps, slower := plan.TapFractions(); taps < 0.99 || taps >= 1 || slower != 0 {
 		t.Errorf("the fractions of the multiply-adds are %g and %g", taps, slower)
 	}
-	// Only Cost.Int8 may include layers whose outputs are cached, as those of a frozen network are.
+	// The outputs of frozen layers may be cached between epochs. The time estimate allows for that only in Cost.Int8, so
+	// counting these layers in Cost.Int8Mixed would promise far too large a speedup.
 	if c := plan.Cost(nil); c.Int8 == 0 || c.Int8Mixed != 0 {
 		t.Errorf("the frozen convolution counts as %g operations in int8, and %g in mixed int8", c.Int8, c.Int8Mixed)
 	}

@@ -38,8 +38,9 @@ type tapScratch struct {
 	factors []float32
 }
 
-// tapPlace locates one pixel of a tile. down and across are the position in the input that a tap without a shift would
-// read. input is the index of that pixel among those of all images, and result is the index of the result's pixel.
+// tapPlace locates one result pixel of a tile, and the input pixel that a tap with a shift of 0 would read for it. down
+// and across are the row and the column of that input pixel. input and result are the indexes of the two pixels, counted
+// across all images of the input and of the result.
 type tapPlace struct{ down, across, input, result int }
 
 // run computes n channels-last images of the result.

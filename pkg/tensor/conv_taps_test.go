@@ -28,7 +28,8 @@ func tapCases() []Conv {
 	return cases
 }
 
-// TestTapBitsArePinned compares the bits of all three passes with those of another machine.
+// TestTapBitsArePinned checks that the output and both gradients have a recorded hash with every instruction set.
+// A different hash would change the models of jobs in edition 14.
 func TestTapBitsArePinned(t *testing.T) {
 	const want = "1e07f5c43929a61a5652cd50009cd65f91ccd879cf352b4138f14c3d94994c98"
 	eachInt8Variant(t, func(t *testing.T, e *Engine) {
