@@ -46,7 +46,7 @@ class Feeding:
         if training.adjusts() and (isinstance(source.loader, Iterator) or source.collation.padding):
             return "adjust"
         if training.plans() and str(training.changed().get("version")) in _BEFORE_FED_PLANS:
-            return "that version"
+            return "the override version"
         if training.plans() and self.continues_draws():
-            return "the interrupted training"
+            return "the interrupted training (discard it with fresh=True)"
         return None
