@@ -1,6 +1,11 @@
 // Command serve compares `lockstep serve` with a FastAPI and onnxruntime server (peer.py), for a tabular model, MiniLM
 // and ResNet-18. It then tests lockstep under overload. It needs Linux, the Python packages in requirements.txt, and
 // the two pretrained models from huggingface.co. Run it in the root of the repository.
+//
+// Each request contains one raw record, so both servers also do the preprocessing. The tabular model is an MLP with two
+// layers of 256 units and gets 14 columns, MiniLM gets a text of 8 to 40 words, and ResNet-18 gets a JPEG of 500 x 375
+// pixels. A client sends its next request as soon as the previous one is answered. Memory is the peak proportional set
+// size (PSS) of all processes.
 package main
 
 import (

@@ -16,6 +16,9 @@ import (
 
 // The default precision must not depend on the machine. It is therefore mixed only for networks that gain from it even
 // on CPUs without int8 instructions. bench/results/mixed-precision.md has the measurements.
+//
+// The default models for tables stay in float32. The wider one is used only for small tables, which train in seconds,
+// and the narrower one is no faster in mixed precision.
 const (
 	minMixedWidth = 384 // minimum width of the attention layers
 	// maxGradientError is the largest relative gradient error (see package mixedprobe) at which mixed precision is

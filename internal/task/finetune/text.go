@@ -39,6 +39,7 @@ func TextOptions(ctx context.Context, p *Pinner, e *Entry) {
 		e.Options.Pooling = cmp.Or(e.Options.Pooling, e.Folder.Pooling, pooling)
 	// A head keeps the pooling that the model was trained with, although transformers cannot load such a head. The heads
 	// that it can load read only the first token, which costs accuracy (see bench/results/text-heads.md).
+	// Such a head should become the default only if it loses at most 0.3 points of accuracy on each of three datasets.
 	case e.Output == pretrained.Head, e.Output == pretrained.Labels && e.Folder.PooledHead:
 		e.Options.Pooling = cmp.Or(e.Options.Pooling, e.Folder.Pooling)
 	}
