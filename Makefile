@@ -168,7 +168,7 @@ bench-duration: # compare the training time that validate predicts with real job
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/duration -lockstep dist/lockstep $(MACHINE)
 
-bench-plans: # compare the quality of one-line jobs with that of their plans; DATA has the folders that bench/results/plans.md names
+bench-plans: # compare the quality of one-line jobs with that of their plans; DATA has the folders that bench/plans/README.md names
 	go build -o dist/lockstep ./cmd/lockstep
 	python3 -B bench/plans/datasets.py "$(DATA)"
 	python3 -B bench/plans/train.py "$(DATA)"

@@ -1,4 +1,4 @@
-"""Trains one-line jobs, plain and planned, and prints the table of bench/results/plans.md.
+"""Trains one-line jobs, plain and planned, and prints the results that bench/results/plans.md summarizes.
 
 A plan gives the same bits on one worker, so it needs no cluster. Results are kept by the hash of the resolved job:
 after a change of the planner, the script trains only the plans that have changed. An interrupted training continues

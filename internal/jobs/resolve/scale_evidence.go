@@ -10,8 +10,8 @@ import (
 )
 
 // The planner's rules are meant to keep the quality of the one-machine job. We know that they do only for the jobs whose
-// plans we have trained, which bench/results/cluster-scaling.md lists. This file tells users when their job is unlike
-// those. Update it when a larger plan has been trained.
+// plans we have trained, which bench/results/plans.md and cluster-scaling.md list. This file tells users when their job
+// is unlike those. Update it when a larger plan has been trained.
 
 // These are the numbers of parameters of the largest models whose plans have been trained with the current rules.
 const (

@@ -26,7 +26,8 @@ const (
 
 // largeStepFlops is a threshold on the floating-point operations per step and core. At or above it, a job trains on a
 // single worker. The threads of one worker parallelize such a large step better than separate workers do, and they
-// share one copy of the weights and the optimizer state (see bench/results/cluster-scaling.md).
+// share one copy of the weights and the optimizer state. bench/results/cluster-scaling.md has the simulated speedups of
+// one worker on many cores.
 const largeStepFlops = 5e9
 
 // maxSizingBytes is the maximum size of the data that `lockstep train` reads an extra time just to determine the size
