@@ -259,9 +259,9 @@ func TestFedBatchesTrainLikeStoredOnes(t *testing.T) {
 	}
 
 	for want, args := range map[string][]string{
-		"needs that script, with its data and its seed": {"verify", model},
-		"come from a loader":                            {"train", "--workers=1", job},
-		"120 steps":                                     {"validate", job},
+		"batches from a script's data loader": {"verify", model},
+		"from a Python data loader":           {"train", "--workers=1", job},
+		"120 steps":                           {"validate", job},
 	} {
 		cmd := exec.Command(program("lockstep"), args...)
 		cmd.Dir = dir

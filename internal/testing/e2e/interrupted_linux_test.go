@@ -195,7 +195,7 @@ func TestInterruptedTrainingContinues(t *testing.T) {
 
 	d.train("--unfinished").ends(0, fmt.Sprintf("unfinished: %d of %d steps", stopped.Steps, deskSteps))
 	d.start("predict", "rows-unfinished.safetensors", "--job", "job.yaml", "--limit", "1").ends(0)
-	d.start("verify", "rows-unfinished.safetensors").ends(2, fmt.Sprintf("unfinished: it was saved after step %d", stopped.Steps))
+	d.start("verify", "rows-unfinished.safetensors").ends(2, fmt.Sprintf("unfinished model: it was saved after step %d", stopped.Steps))
 	d.train("--runs", "none", "--set", fmt.Sprint("steps=", stopped.Steps), "--set", "epochs=null", "--checkpoint-dir", "none", "--out", "short").ends(0)
 	tensors := func(name string) string { // without the header
 		text := readFile(t, d.path(name))
@@ -323,7 +323,7 @@ func TestTrainingDoesNotWaitForDeadWorkers(t *testing.T) {
 // Only a small state has a checkpoint of its last step. A large one is not lost either.
 func TestInterruptedWhileTheModelIsWritten(t *testing.T) {
 	d := newDesk(t)
-	for _, c := range []struct{ width, says string }{{"200", `step 2 of 2 is saved`}, {"2000", `the training had ended, and the model is still in (\S+);`}} {
+	for _, c := range []struct{ width, says string }{{"200", `step 2 of 2 is saved`}, {"2000", `already finished.*\s+the model is still in (\S+);`}} {
 		args := []string{"--set=checkpoint.every=0", "--set=epochs=1", "--set=steps=2", "--set=model=[dense: 200, dense: " + c.width + ", dense: " + c.width + ", dense: 1]"}
 		pipe := d.path("pipe" + c.width)
 		noError(t, syscall.Mkfifo(pipe, 0o600))

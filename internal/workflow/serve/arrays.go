@@ -26,7 +26,8 @@ func (s *signature) arrayValues() (n int) {
 func (t *inputTensor) arrays(raw []byte, shape []int) (values []any, err error) {
 	size := shapes.Size(shape)
 	if len(t.Shape) == 0 || !slices.Equal(t.Shape[1:], shape) && (len(t.Shape) > 1 || size > 1) {
-		return nil, fmt.Errorf("the tensor has the shape %v; expected the number of records followed by %v", t.Shape, shape)
+		return nil, fmt.Errorf("the tensor has the shape %v, but its first dimension must be the number of records, "+
+			"and the other dimensions must be %v", t.Shape, shape)
 	}
 	numbers, err := t.numbers(raw)
 	for record := range slices.Chunk(numbers, size) {

@@ -42,7 +42,7 @@ type instance struct {
 
 func newInstance(m *model.Model, conf *Config, batches metrics.Histogram, images *imagefile.Budget) (*instance, error) {
 	if m.Plan().Drawn() {
-		return nil, fmt.Errorf("%s %w; `lockstep sample` generates records with it", m.Name(), model.ErrReadsNothing)
+		return nil, fmt.Errorf("cannot serve %s, because it %w. Use `lockstep sample` to generate samples", m.Name(), model.ErrReadsNothing)
 	}
 	in := &instance{Model: m, signature: signatureOf(m), conf: conf, loaded: time.Now(),
 		encoders: make(semaphore, conf.Threads), large: make(semaphore, max(conf.Threads, minLarge)), images: images}

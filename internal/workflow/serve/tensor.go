@@ -102,8 +102,11 @@ func orMissing[F float32 | float64](v F) any {
 func (t *inputTensor) length() (int, error) {
 	n := 1
 	for _, size := range t.Shape {
-		if size < 0 || size > 0 && n > math.MaxInt32/size {
-			return 0, fmt.Errorf("the tensor has the shape %v, which is negative or too large", t.Shape)
+		if size < 0 {
+			return 0, fmt.Errorf("the tensor's shape %v has a negative dimension", t.Shape)
+		}
+		if size > 0 && n > math.MaxInt32/size {
+			return 0, fmt.Errorf("the tensor's shape %v is too large: a tensor may have at most %d elements", t.Shape, math.MaxInt32)
 		}
 		n *= size
 	}

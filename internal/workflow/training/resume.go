@@ -105,7 +105,8 @@ func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.F
 	store, next, err := r.identify(ctx, file, runs, spec, root, warn)
 	if err == nil {
 		if err := r.find(ctx, store, next); err != nil {
-			return usererr.Hint(fmt.Errorf("cannot continue the interrupted training: %w", err), "with --checkpoint-dir DIR, training starts from the beginning and saves elsewhere")
+			return usererr.Hint(fmt.Errorf("cannot continue the interrupted training: %w", err),
+				"to train from the beginning instead, choose another folder for checkpoints with --checkpoint-dir DIR")
 		}
 		store.Tidy()
 	}
@@ -215,7 +216,8 @@ func (r *Resumption) recordSubmission(ctx context.Context, c *runner.Conn, reade
 func (r *Resumption) check(warn io.Writer, points []*pb.StepPoint) {
 	if len(points) > 0 && r.from > 0 && points[0].GetGlobalStep() <= r.from {
 		r.from = 0
-		display.Warn(warn, "lockstep: warning: the checkpoint turned out not to match the job and its data, so training has started from the beginning")
+		display.Warn(warn, "lockstep: warning: training has started from the beginning, because the saved checkpoint does not match "+
+			"this job and its data")
 	}
 }
 

@@ -172,12 +172,15 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	switch {
 	case rescued != "" && ctx.Err() != nil && t.Resume.kept != nil:
 		r.State, r.Steps = "interrupted", t.Resume.kept.Step()
-		return r, usererr.Interruption{Cause: fmt.Errorf("the training had ended, and %s\n  the same command would train again from step %d", rescued, r.Steps)}
+		return r, usererr.Interruption{Cause: fmt.Errorf("training had already finished, but the model was not yet written to the "+
+			"output file\n  %s\n  if you run the command again instead, it repeats the training from the checkpoint at step %d",
+			rescued, r.Steps)}
 	case rescued != "":
 		r, err = nil, usererr.Hint(err, rescued)
 	case !succeeded && ctx.Err() != nil && t.Resume.kept != nil:
 		r.State, r.Steps = "interrupted", t.Resume.kept.Step()
-		return r, usererr.Interruption{Cause: errors.New(cmp.Or(advice, "no step is saved yet, so the same command starts from the beginning"))}
+		return r, usererr.Interruption{Cause: errors.New(cmp.Or(advice, "no checkpoint was saved yet, so running the command again "+
+			"starts from the beginning"))}
 	case err != nil:
 		r = nil
 	case t.On.Remote && t.On.Launch == nil:

@@ -35,11 +35,17 @@ const sameJobHint = "the job file, --set and the data must be the same as in the
 // resumed afterwards.
 func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (_ *Unfinished, err error) {
 	root := request.GetDataRoot()
-	if t.Resume.Fresh || t.Resume.Dir == NoCheckpoints && t.On.Launch == nil {
-		return nil, usererr.Usage(errors.New("--unfinished needs a checkpoint: leave out --fresh and --checkpoint-dir none"))
+	if t.Resume.Fresh {
+		return nil, usererr.Usage(errors.New("--unfinished cannot be combined with --fresh, which deletes the checkpoint that " +
+			"--unfinished reads. Remove --fresh"))
+	}
+	if t.Resume.Dir == NoCheckpoints && t.On.Launch == nil {
+		return nil, usererr.Usage(errors.New("--unfinished cannot be combined with `--checkpoint-dir none`, because it reads a " +
+			"checkpoint. Give the folder that has the checkpoint, or remove --checkpoint-dir"))
 	}
 	if t.WithoutBase {
-		return nil, usererr.Usage(errors.New("--unfinished always writes a self-contained model, so leave out --without-base"))
+		return nil, usererr.Usage(errors.New("--unfinished cannot be combined with --without-base, because it always writes a " +
+			"self-contained model. Remove --without-base"))
 	}
 	out := t.Out
 	var origin *outfile.Origin

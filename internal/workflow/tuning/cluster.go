@@ -127,7 +127,8 @@ func (t *Tuning) checkModels(base *job.Spec) error {
 	for _, f := range t.Plan.Fields {
 		for _, choice := range f.Choices() {
 			if spec, err := t.job.Trial([]string{choice}); err == nil && !sameModels(spec, base) {
-				return usererr.Hint(fmt.Errorf("search.fields: %s chooses among pretrained models, which a search on a cluster does not support", f.Path),
+				return usererr.Hint(fmt.Errorf("search.fields: %s: a hyperparameter search on a cluster cannot try different "+
+					"pretrained models", f.Path),
 					"run one search for each model with --set, or search on this machine")
 
 			}
@@ -297,7 +298,8 @@ func (t *Tuning) adoptVersion(v defaults.Version) {
 	// Ignore the error: conclude decodes the job again and reports it.
 	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, t.File.Overrides)
 	if err == nil && defaults.Of(spec).Version > v {
-		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: the leader supports job versions only up to %s, so the trials ran with that version, and the best job's file specifies it", v.Release()))
+		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: the cluster runs an older release, so the trials used the default "+
+			"settings of version %s. The job file of the best trial sets that version too", v.Release()))
 		t.File.Overrides = append(slices.Clip(t.File.Overrides), job.Setting{Path: "version", Value: v.Release()}.Override())
 	}
 }

@@ -116,9 +116,12 @@ func (v *Verdict) Err(path string) error {
 		return fmt.Errorf("%s is %w: %s\n%w", path, ErrUndecided, text, v.selfTest)
 	}
 	if v.continued {
-		return fmt.Errorf("%s is %w: %s\nits job has the data.rules of an earlier release; if that release began its training, a known difference can explain the mismatch:\n  %s\n"+
-			"for a model that can be verified, train its job again", path, ErrUndecided, text, strings.Join(v.Reasons, "\n  "))
+		return fmt.Errorf("%s is %w: %s\nan earlier release of lockstep may have started this training (see data.rules in its job). "+
+			"These known changes since that release can explain the mismatch:\n  %s\n"+
+			"to get a model that can be verified, train the job again with this release",
+			path, ErrUndecided, text, strings.Join(v.Reasons, "\n  "))
 	}
-	return fmt.Errorf("%s is %w: %s\nit was trained with numerics edition %d, and a known difference from this release can explain the mismatch:\n  %s\nto decide, verify it with the release that trained it",
+	return fmt.Errorf("%s is %w: %s\nit was trained with an earlier revision of lockstep's arithmetic (edition %d). "+
+		"These known changes since then can explain the mismatch:\n  %s\nfor a definite answer, verify it with the release that trained it",
 		path, ErrUndecided, text, v.Edition, strings.Join(v.Reasons, "\n  "))
 }

@@ -63,8 +63,11 @@ func Read(path string) (*model.File, *model.Provenance, error) {
 func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Provenance) (*Verdict, error) {
 	if p.BatchesSHA256 != "" {
 		return nil, usererr.Usage(usererr.Hint(
-			fmt.Errorf("this model was trained on batches from a script's data loader, which were not kept, so verifying it needs that script, with its data and its seed. The model has batches_sha256 %s and weights_sha256 %s", p.BatchesSHA256, file.SHA256),
-			"run the script again, and compare both hashes: equal batches and settings give equal weights. A job written by lockstep.torch.save keeps its batches, and needs no script"))
+			fmt.Errorf("cannot verify this model, because it was trained on batches from a script's data loader, and those batches "+
+				"were not saved. The model has batches_sha256 %s and weights_sha256 %s", p.BatchesSHA256, file.SHA256),
+			"run the script again with the same data and seed, and compare both hashes: "+
+				"equal batches and settings give equal weights. A job written by lockstep.torch.save keeps its batches, "+
+				"and needs no script"))
 	}
 
 	ctx = digest.Reread(ctx) // Hash every file again, so that the verdict does not depend on cached digests.
@@ -90,10 +93,13 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 		return nil, usererr.Usage(fmt.Errorf("the model was trained with numerics edition %d, but this release of lockstep supports only editions up to %d: install a newer release", p.Edition, edition.Newest))
 	}
 	if !v.DataOnly && p.UnfinishedAt > 0 {
-		return nil, usererr.Usage(fmt.Errorf("the model is unfinished: it was saved after step %d of an interrupted training, so training its job again would give a different model; --data-only checks its data", p.UnfinishedAt))
+		return nil, usererr.Usage(fmt.Errorf("cannot verify an unfinished model: it was saved after step %d of an interrupted "+
+			"training, so training its job again would give a different model. Use --data-only to check only its training data",
+			p.UnfinishedAt))
 	}
 	if !v.DataOnly && !spec.Exact {
-		return nil, usererr.Usage(errors.New("the model was trained with `arithmetic: fast`, whose result depends on the cluster; --data-only checks its data"))
+		return nil, usererr.Usage(errors.New("cannot verify a model that was trained with `arithmetic: fast`, " +
+			"because such training is not reproducible on other clusters. Use --data-only to check only its training data"))
 	}
 	root, err := filepath.Abs(v.Sources.Root)
 	if err != nil {
