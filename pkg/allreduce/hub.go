@@ -150,13 +150,14 @@ func (h *Hub) hold(c *Conn) error {
 	defer h.mu.Unlock()
 	old := h.newest[c.m.Job]
 	if old != nil && old.m.Generation >= c.m.Generation {
-		return fmt.Errorf("job %s: this worker cannot join the outdated set of workers number %d: %w (it has already joined set number %d)", c.m.Job, c.m.Generation, ErrStale, old.m.Generation)
+		return fmt.Errorf("job %s: this worker ignores an outdated list of the job's workers "+
+			"(version %d; it already uses version %d): %w", c.m.Job, c.m.Generation, old.m.Generation, ErrStale)
 	}
 	h.newest[c.m.Job] = c
 	close(h.changed)
 	h.changed = make(chan struct{})
 	if old != nil {
-		old.fail(fmt.Errorf("%w (this worker has joined generation %d of the set)", ErrStale, c.m.Generation))
+		old.fail(fmt.Errorf("%w (version %d of the job's list of workers)", ErrStale, c.m.Generation))
 	}
 	return nil
 }
@@ -202,7 +203,8 @@ func (h *Hub) awaitConn(ctx context.Context, who caller) (*Conn, error) {
 		select {
 		case <-changed:
 		case <-timeout.C:
-			return nil, status.Errorf(codes.FailedPrecondition, "job %s: this worker was not ready to train with the current set of workers (generation %d) within %s", who.job, who.generation, h.opts.BeginTimeout)
+			return nil, status.Errorf(codes.FailedPrecondition, "job %s: this worker did not become ready to train within %s "+
+				"(for version %d of the job's list of workers)", who.job, h.opts.BeginTimeout, who.generation)
 		case <-ctx.Done():
 			return nil, status.FromContextError(ctx.Err()).Err()
 		}
@@ -220,10 +222,13 @@ func (h *Hub) attachLeft(who caller) (*Conn, <-chan struct{}, error) {
 		return nil, h.changed, nil
 	}
 	if c.m.Generation > who.generation {
-		return nil, nil, status.Errorf(codes.FailedPrecondition, "job %s: the connecting worker belongs to an outdated set of workers (generation %d); this worker has already joined generation %d", who.job, who.generation, c.m.Generation)
+		return nil, nil, status.Errorf(codes.FailedPrecondition, "job %s: the connecting worker has an outdated list of the job's "+
+			"workers (version %d, but this worker has version %d)", who.job, who.generation, c.m.Generation)
 	}
 	if who.size != len(c.m.Members) || who.rank != c.m.leftRank() || who.size == 1 {
-		return nil, nil, status.Errorf(codes.InvalidArgument, "job %s: the workers disagree about their order in the all-reduce ring: rank %d of %d connected to rank %d of %d, which is not its right neighbour", who.job, who.rank, who.size, c.m.Rank, len(c.m.Members))
+		return nil, nil, status.Errorf(codes.InvalidArgument, "job %s: the workers disagree about their order in the all-reduce "+
+			"ring: position %d of %d connected to position %d of %d, which is not the next one. This is a bug in lockstep",
+			who.job, who.rank, who.size, c.m.Rank, len(c.m.Members))
 	}
 	if err := c.takeLeft(); err != nil {
 		return nil, nil, err

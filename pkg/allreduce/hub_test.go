@@ -78,11 +78,11 @@ func testNeighbourOfAnotherGeneration(t *testing.T) {
 		code                   codes.Code
 		want                   string
 	}{
-		{"4", "1", "2", codes.FailedPrecondition, "outdated set of workers (generation 4)"},
-		{"6", "1", "2", codes.FailedPrecondition, "(generation 6) within 300ms"},
-		{"5", "0", "2", codes.InvalidArgument, "not its right neighbour"},
-		{"5", "1", "3", codes.InvalidArgument, "not its right neighbour"},
-		{"5", "1", "2", codes.AlreadyExists, "second connection"},
+		{"4", "1", "2", codes.FailedPrecondition, "version 4, but this worker has version 5"},
+		{"6", "1", "2", codes.FailedPrecondition, "within 300ms (for version 6"},
+		{"5", "0", "2", codes.InvalidArgument, "disagree about their order"},
+		{"5", "1", "3", codes.InvalidArgument, "disagree about their order"},
+		{"5", "1", "2", codes.AlreadyExists, "duplicate connection"},
 		{"x", "1", "2", codes.InvalidArgument, "metadata lockstep-generation"},
 		{"", "-1", "99999999999", codes.InvalidArgument, "must have one value"},
 	} {

@@ -99,9 +99,12 @@ func (c *Conn) takeLeft() error {
 	defer c.mu.Unlock()
 	switch {
 	case c.closed, c.cause != nil:
-		return status.Errorf(codes.FailedPrecondition, "job %s: this worker has already left the set of workers that the connection is for (generation %d)", c.m.Job, c.m.Generation)
+		return status.Errorf(codes.FailedPrecondition, "job %s: the connection came too late: "+
+			"this worker has already stopped training with that set of workers (version %d of the job's list of workers)",
+			c.m.Job, c.m.Generation)
 	case c.leftAttached:
-		return status.Errorf(codes.AlreadyExists, "job %s: this worker refuses a second connection from its neighbour in the all-reduce ring (generation %d)", c.m.Job, c.m.Generation)
+		return status.Errorf(codes.AlreadyExists, "job %s: this worker refuses a duplicate connection, because its neighbour in the "+
+			"all-reduce ring is already connected (version %d of the job's list of workers)", c.m.Job, c.m.Generation)
 	}
 	c.leftAttached = true
 	c.work.Add(1)

@@ -63,7 +63,8 @@ func Accept(offer string) (*Region, error) {
 	// file here. Check the file's name, seals, size and secret before using it.
 	path := fmt.Sprintf("/proc/%d/fd/%d", pid, fd)
 	if name, err := os.Readlink(path); err != nil || !strings.HasPrefix(name, "/memfd:"+memoryName) {
-		return nil, fmt.Errorf("cannot share memory with another worker on this machine: it offered %s, but that file is %q and not lockstep's shared memory: %w", path, name, errors.Join(err, os.ErrNotExist))
+		return nil, fmt.Errorf("cannot share memory with another worker on this machine: %s should be that worker's shared memory, "+
+			"but it points to %q: %w", path, name, errors.Join(err, os.ErrNotExist))
 	}
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
