@@ -65,7 +65,8 @@ func (l *leader) withLocations(ctx context.Context, j *cluster.Job, examination 
 	defer cancel()
 	located, err := l.locations.get(ctx, j.Key, examination, func() ([]byte, error) { return l.c.locate(ctx, j, examination) })
 	if err != nil {
-		l.log.Warn("cannot find the worst predictions in the data files", zap.String("job", j.ID), zap.Error(err))
+		l.log.Warn("cannot look up where the records with the worst predictions are in the data files, so they are listed without "+
+			"their locations", zap.String("job", j.ID), zap.Error(err))
 		return examination
 	}
 	return located

@@ -147,7 +147,7 @@ func TestOnlyItsOwnPartsReplaceAModel(t *testing.T) {
 			return err
 		})
 		for _, parts := range [][]storedFile{{j.delta}, {j.base}, {retrained, j.base}} {
-			if err := j.commit(j.id, parts...); err == nil || !strings.Contains(err.Error(), "do not form the job's final model") {
+			if err := j.commit(j.id, parts...); err == nil || !strings.Contains(err.Error(), "cannot assemble the job's final model") {
 				t.Errorf("%d wrong parts: %v", len(parts), err)
 			}
 		}

@@ -29,7 +29,7 @@ func testDataDirectoryOfAnotherGroup(t *testing.T) {
 	} {
 		conf := Config{ID: "c2", Listen: "127.0.0.1:0", Peers: peers, DataDir: g.dirs["c1"], noSync: true}
 		err := Run(g.ctx(), conf)
-		if err == nil || !strings.Contains(err.Error(), "belongs to the coordinators c1, but --peers") {
+		if err == nil || !strings.Contains(err.Error(), "the coordinators c1, but --peers") {
 			t.Errorf("%v: %v", peers, err)
 		}
 	}

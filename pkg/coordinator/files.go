@@ -79,7 +79,8 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 		return err
 	}
 	if r.Unfinished && (r.WithoutBase || r.BaseSha256 != "" || r.Optimizer) {
-		return status.Error(codes.InvalidArgument, "an unfinished model can only be downloaded as one complete file: it cannot be separated from its base model, and has no optimizer state")
+		return status.Error(codes.InvalidArgument, "an unfinished model can only be downloaded as one complete file. "+
+			"Repeat the download without the options for the base model and the optimizer state")
 	}
 	if j.Phase != cluster.Succeeded && r.Unfinished {
 		return l.downloadUnfinished(j, stream)

@@ -56,12 +56,14 @@ func retire(ctx context.Context, conf Config, left *raftnode.LeftOut) error {
 		f.files, err = filestore.Open(filestore.Config{ID: conf.ID, Dir: conf.DataDir, Limit: conf.SentData, KeepPrepared: true, Log: conf.Log, Read: state.Read, Group: noGroup{}})
 	}
 	if err != nil {
-		return fmt.Errorf("%w. Do not delete %s: it may have the only copies of some models, and they could not be copied to the running cluster, because the directory cannot be read: %w", left, conf.DataDir, err)
+		return fmt.Errorf("%w. Do not delete %s: it may have the only copies of some models. "+
+			"They could not be copied to the running cluster, because the directory cannot be read: %w", left, conf.DataDir, err)
 	}
 	only, err := f.handOver(ctx, left.By)
 	if err != nil {
-		return fmt.Errorf("%w. Do not delete %s: it may have the only copies of certificate revocations and models (%s), and handing them over has failed: %s. Start %s again to retry; "+
-			"if the other coordinator is gone, run --forget-others here", left, conf.DataDir, suggest.Shortened(only), status.Convert(err).Message(), conf.ID)
+		return fmt.Errorf("%w. Do not delete %s: it may have the only copies of certificate revocations and models (%s). "+
+			"Copying them to that coordinator failed: %s. Start %s again to retry. If the other coordinator is gone, "+
+			"run this one with --forget-others", left, conf.DataDir, suggest.Shortened(only), status.Convert(err).Message(), conf.ID)
 	}
 	return fmt.Errorf("%w. That coordinator now has the jobs, models and certificate revocations of %s, but not its uploads or datasets: see `lockstep cluster report`; %s", left, conf.ID, left.Rejoin)
 }

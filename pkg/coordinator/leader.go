@@ -232,7 +232,11 @@ func (l *leader) reconcile() error {
 			ops[i] = d.Op
 		}
 		if err := l.commit(ops, func(i int, err error) {
-			l.log.Info("decided", zap.Stringer("decision", decisions[i]), zap.Error(err))
+			message := "decided"
+			if err != nil {
+				message = "a scheduling decision could not be applied; the leader will plan again"
+			}
+			l.log.Info(message, zap.Stringer("decision", decisions[i]), zap.Error(err))
 		}); err != nil {
 			return err
 		}

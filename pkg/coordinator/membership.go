@@ -131,7 +131,8 @@ func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnod
 	state, err := a.c.stateOf(ctx, r.Address)
 	switch {
 	case err != nil:
-		return status.Errorf(codes.FailedPrecondition, "no coordinator answers at %s: start %s there with --join (the error was: %s). If it is already running, it may be too far away, because %s", r.Address, r.Id, status.Convert(err).Message(), distanceAdvice())
+		return status.Errorf(codes.FailedPrecondition, "no coordinator answers at %s (%s). Start %s there with --join. "+
+			"If it is already running, the network may be too slow: %s", r.Address, status.Convert(err).Message(), r.Id, distanceAdvice())
 	case a.c.incompatible(state) != "":
 		return status.Errorf(codes.FailedPrecondition, "coordinator %s cannot join: %s", r.Id, a.c.incompatible(state))
 	case state.Id != r.Id:
@@ -150,7 +151,8 @@ func (a *admin) checkDistance(ctx context.Context, r *pb.AddRequest) error {
 	for range calls {
 		began := time.Now()
 		if _, err := a.c.stateOf(ctx, r.Address); err != nil {
-			return status.Errorf(codes.FailedPrecondition, "%s no longer answers at %s: %s", r.Id, r.Address, status.Convert(err).Message())
+			return status.Errorf(codes.FailedPrecondition, "cannot add coordinator %s, because it no longer answers at %s: %s",
+				r.Id, r.Address, status.Convert(err).Message())
 		}
 		trip = min(trip, time.Since(began))
 		if trip <= raftnode.MaxRoundTrip {
@@ -161,7 +163,7 @@ func (a *admin) checkDistance(ctx context.Context, r *pb.AddRequest) error {
 }
 
 func distanceAdvice() string {
-	return fmt.Sprintf("coordinators need a round trip of at most %s: choose a machine nearer to the others", raftnode.MaxRoundTrip)
+	return fmt.Sprintf("coordinators need a round trip of at most %s. Choose a machine nearer to the others", raftnode.MaxRoundTrip)
 }
 
 func (c *Coordinator) stateOf(ctx context.Context, address string) (*pb.StateResponse, error) {

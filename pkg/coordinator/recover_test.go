@@ -39,7 +39,7 @@ func TestSurvivorContinues(t *testing.T) {
 	g.stop("c3")
 	other := conf
 	other.ID, other.Peers = "c9", nil
-	refused(other, "correct --id")
+	refused(other, "Set --id")
 	left, err := ForgetOthers(conf)
 	if err != nil {
 		t.Fatal(err)

@@ -61,7 +61,8 @@ func (c *Coordinator) reconcile(ops ...*cluster.Reconcile) error {
 		}
 	}
 	if len(ops) > 0 {
-		c.log.Warn("the cluster has gone back to an earlier state, as after a restore; `lockstep cluster report` shows what was recovered and what is lost", zap.String("source", ops[0].Source))
+		c.log.Warn("the cluster's state was reset to an earlier one, for example by restoring a backup. "+
+			"Run `lockstep cluster report` to see what was recovered and what is lost", zap.String("source", ops[0].Source))
 	}
 	return nil
 }

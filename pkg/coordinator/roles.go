@@ -70,7 +70,8 @@ func (g gate) serves(cert *x509.Certificate) error {
 func (g gate) allow(ctx context.Context, method string) error {
 	policy, listed := rpcPolicies[method]
 	if !listed {
-		return status.Errorf(codes.PermissionDenied, "nobody may call %s, because the coordinator has no policy for it: this is a bug in lockstep, so please report it", method)
+		return status.Errorf(codes.PermissionDenied, "the coordinator refuses the request %s, because it has no access rule for it. "+
+			"This is a bug in lockstep, so please report it", method)
 	}
 
 	who, admit := auth.CertifiedOf(ctx), g.identity.Admit

@@ -175,7 +175,8 @@ func (l *leader) awaitJob(ctx context.Context, id string) error {
 		case u == nil:
 			return nil
 		case u.Phase.Ended():
-			return status.Errorf(codes.FailedPrecondition, "%s ended before it was queued: %s", id, submissions.VisibleError(ctx, u))
+			return status.Errorf(codes.FailedPrecondition, "%s ended while its data was being uploaded or prepared: %s",
+				id, submissions.VisibleError(ctx, u))
 		}
 		if err := l.awaitChange(ctx, changed); err != nil {
 			return err

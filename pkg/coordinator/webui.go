@@ -49,8 +49,9 @@ func visitorSeesData(ctx context.Context, owner string) bool {
 func webAccess(conf Config) (*web.Access, error) {
 	if !conf.Security.Enabled() {
 		if _, private := conf.Listener.(*localuser.Listener); conf.PageToken != "" && !private {
-			return nil, errors.New("--page-token would protect only the web UI, while the API of this coordinator is open to everybody who can connect: " +
-				"use TLS, as `lockstep up --listen` does, or keep other users out with --private, or leave out --page-token")
+			return nil, errors.New("--page-token needs TLS or --private. Without them, the token would protect only the web UI, " +
+				"and anybody could still use the coordinator's API. Turn on TLS (as `lockstep up --listen` does), add --private, " +
+				"or remove --page-token")
 		}
 		return nil, nil
 	}

@@ -56,7 +56,7 @@ func TestPageTokenNeedsTLSOrAPrivateNode(t *testing.T) {
 		cmd.SetArgs(append(open, "--data-dir", dir, "--page-token", filepath.Join(dir, "token")))
 		cmd.SetOut(io.Discard)
 		cmd.SetErr(io.Discard)
-		if err := cmd.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), "--page-token would protect only the web UI") {
+		if err := cmd.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), "--page-token needs TLS") {
 			t.Errorf("%v: %v", open, err)
 		}
 	}
@@ -64,7 +64,7 @@ func TestPageTokenNeedsTLSOrAPrivateNode(t *testing.T) {
 
 func TestPrivateNeedsLoopback(t *testing.T) {
 	c := privacy{private: true}
-	if _, err := c.listenIfPrivate(zap.NewNop(), "0.0.0.0:0", secure.Config{}); err == nil || !strings.Contains(err.Error(), "not a loopback address") {
+	if _, err := c.listenIfPrivate(zap.NewNop(), "0.0.0.0:0", secure.Config{}); err == nil || !strings.Contains(err.Error(), "requires a loopback address") {
 		t.Errorf("got %v", err)
 	}
 }

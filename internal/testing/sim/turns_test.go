@@ -213,7 +213,7 @@ func fullStore(s *scenario) {
 	s.delivers(first)
 	s.check(s.client.Delete(s.t.Context(), first))
 	larger := &pb.SubmitRequest{JobYaml: []byte(strings.Replace(jobFile, "dense: 3", "dense: 5", 1)), DataRoot: s.dir}
-	if _, err := s.client.Submit(s.t.Context(), larger); err == nil || !strings.Contains(err.Error(), "the model takes") {
+	if _, err := s.client.Submit(s.t.Context(), larger); err == nil || !strings.Contains(err.Error(), "the model needs") {
 		s.t.Errorf("a model that is a few bytes too large: %v", err)
 	}
 	s.delivers(submit(s.t, s.client, s.dir, nil))

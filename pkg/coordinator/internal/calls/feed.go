@@ -36,7 +36,8 @@ type feed struct {
 func (s *feed) ofOwner(ctx context.Context, id string) (*Clients, *cluster.Job, error) {
 	c, j, err := s.gate.OfOwner(ctx, id)
 	if err == nil && !j.Fed {
-		return nil, nil, status.Errorf(codes.FailedPrecondition, "job %s does not accept batches from a client, because its job file lacks the field feed", j.ID)
+		return nil, nil, status.Errorf(codes.FailedPrecondition, "job %s does not accept batches from a client, "+
+			"because it reads its training data from files (its job file does not set `feed`)", j.ID)
 	}
 	return c, j, err
 }

@@ -42,7 +42,8 @@ type supervision struct {
 func (s *supervision) job(ctx context.Context, id string, lease uint64) (*Clients, *cluster.Job, error) {
 	c, j, err := s.gate.OfOwner(ctx, id)
 	if err == nil && !j.Supervised && !j.WithOptimizer && !j.Call.Replaced(lease) && !j.AwaitsCollection() {
-		return nil, nil, status.Errorf(codes.FailedPrecondition, "job %s does not pause for callbacks after its epochs, because it was resumed or was not submitted as supervised", j.ID)
+		return nil, nil, status.Errorf(codes.FailedPrecondition, "cannot run callbacks for job %s: "+
+			"it was submitted without callbacks, or it has been resumed without them", j.ID)
 	}
 	return c, j, err
 }
@@ -64,7 +65,8 @@ func (s *supervision) logFailure(id string, err error) {
 	defer s.mu.Unlock()
 	if time.Since(s.logged) >= supervisionTimeout {
 		s.logged = time.Now()
-		s.log.Warn("cannot reach the job's first worker to deliver a callback's request; if this continues, check that the coordinator can connect to that worker's port", zap.String("job", id), zap.Error(err))
+		s.log.Warn("cannot pass a request from the client's training callback to the job's first worker. "+
+			"If this continues, check that the coordinator can connect to that worker's port", zap.String("job", id), zap.Error(err))
 	}
 }
 

@@ -246,7 +246,8 @@ func (p *Pool) Forget() {
 				err = forgetResults(p.ctx, conn)
 			}
 			if err != nil {
-				p.log.Warn("could not tell a worker to drop data that may be wrongly encoded; restart that worker", zap.String("worker", id), zap.Error(err))
+				p.log.Warn("a worker may have cached wrongly encoded training data, and the request to clear its cache failed. "+
+					"Restart that worker", zap.String("worker", id), zap.Error(err))
 			}
 		})
 	}

@@ -72,7 +72,8 @@ func (s *Store) putSent(ctx context.Context, f blobstore.File, content io.Reader
 func (s *Store) ReadBatch(ctx context.Context, to io.Writer, j *cluster.Job, step int64, lanes batchfile.Lanes) error {
 	shard := j.Feed.Shard(step)
 	if shard == nil {
-		return fmt.Errorf("%w: the coordinators no longer have the requested batch from the client's data loader", cluster.ErrPhase)
+		return fmt.Errorf("%w: a worker asked for a training batch from the client's data loader, but the coordinators no longer have it",
+			cluster.ErrPhase)
 	}
 
 	f := blobstore.File(shard.Blob)

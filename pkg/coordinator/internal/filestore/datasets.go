@@ -34,7 +34,8 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 	}
 	if r.Upload != nil {
 		if r.DataRoot != "" || r.Upload.Root != "" {
-			return nil, status.Error(codes.InvalidArgument, "to add a dataset, leave data_root and upload.root empty, because the paths in upload are relative to the dataset")
+			return nil, status.Error(codes.InvalidArgument, "a request that adds a dataset from uploaded files must leave data_root "+
+				"and upload.root empty. Give each path in upload relative to the dataset")
 		}
 		root, err := s.PutList(ctx, pathscope.DataRoot(name), r.Upload)
 		if err != nil {

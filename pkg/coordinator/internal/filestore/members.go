@@ -92,6 +92,7 @@ func onlyCopy(leaving string, models, datasets []string) error {
 	if len(remedies) == 0 {
 		return nil
 	}
-	return status.Errorf(codes.FailedPrecondition, "%s does not answer, and may have the only copy of %s: start it. If it is lost for good, %s",
+	return status.Errorf(codes.FailedPrecondition, "coordinator %s does not answer, and may have the only copy of %s. "+
+		"Start it, and try again. If it is lost for good, %s",
 		leaving, suggest.Shortened(slices.Concat(models, datasets)), strings.Join(remedies, "; "))
 }

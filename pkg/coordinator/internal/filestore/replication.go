@@ -72,7 +72,7 @@ func (s *Store) verifyParts(ctx context.Context, op *cluster.Stored) error {
 		_, err = io.Copy(io.Discard, model)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: the pieces of the model that a worker uploaded do not form the job's final model: %v", cluster.ErrInvalid, err)
+		return fmt.Errorf("%w: cannot assemble the job's final model from the pieces that a worker uploaded: %v", cluster.ErrInvalid, err)
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 	if s.handOverForSpace(own+promised, op.DataRoot) {
 		return ErrHandedOver
 	}
-	return fmt.Errorf("%w: the model takes %s, and coordinator %s has %s left, of which unfinished jobs need %s. %s",
+	return fmt.Errorf("%w: the model needs %s of disk space. Coordinator %s has %s left, of which %s is reserved for unfinished jobs. %s",
 		blobstore.ErrFull, blobstore.Bytes(own), s.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), s.whatToDelete())
 }
 

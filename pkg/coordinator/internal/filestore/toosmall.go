@@ -17,7 +17,8 @@ import (
 // files itself. If the leader lacks the space that a quorum has, it hands the leadership to a member of that quorum.
 
 // ErrHandedOver means that this node has given up the leadership. The caller should repeat its request at the new leader.
-var ErrHandedOver = status.Error(codes.Unavailable, "the leader has too little disk space, so another coordinator takes over")
+var ErrHandedOver = status.Error(codes.Unavailable, "the leader has too little disk space, so another coordinator is taking over. "+
+	"Try again in a moment")
 
 // roomTimeout is how long a leader that is short of space waits for the other coordinators to report theirs.
 const roomTimeout = 10 * time.Second

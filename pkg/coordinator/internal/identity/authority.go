@@ -69,7 +69,8 @@ func (c Settings) Certify() (secure.Config, error) {
 		}
 	}
 	if !c.Security.Trusts(authority.Fingerprint()) {
-		return c.Security, fmt.Errorf("--authority %s holds a different certificate authority than %s: give the directory in which `lockstep certs` created that file", c.Authority, c.Security.CA)
+		return c.Security, fmt.Errorf("the certificate authority in --authority %s does not match the CA certificate %s. "+
+			"Set --authority to the directory in which `lockstep certs` created that certificate", c.Authority, c.Security.CA)
 	}
 	if token, err := join.ParseToken(c.Token); err == nil && !c.Security.Trusts(token.Authority) {
 		return c.Security, fmt.Errorf("--token: %v was created for another certificate authority: create a new token with `lockstep token create --authority %s`", token, c.Authority)

@@ -36,7 +36,8 @@ func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.Rev
 	}
 	for id, address := range s.conf.Group.Members() {
 		if s.cutsOff(ctx, secure.Revocation{Name: r.Name, At: s.conf.Now(), KeepSerial: r.KeepSerial}, id, address) {
-			return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s uses a certificate of %s, so revoking it would disconnect that coordinator: install a new certificate there and exempt it with --keep-cert, "+
+			return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s uses a certificate of %s, so revoking it would "+
+				"disconnect that coordinator. Install a new certificate on the coordinator and pass it as --keep-cert, "+
 				"or run `lockstep cluster remove %s` first", id, r.Name, id)
 		}
 	}

@@ -96,7 +96,8 @@ func (s *Service) AdmitToRestore(ctx context.Context, cert *x509.Certificate) er
 	case len(secure.ClusterOf(cert)) < idLength && read(s, (*cluster.State).Empty):
 		return s.checkRevoked(cert)
 	}
-	return status.Errorf(codes.PermissionDenied, "the certificate of %s cannot restore a backup here, because it belongs to another cluster, which may have revoked it: run the restore on the machine of the new coordinator, "+
+	return status.Errorf(codes.PermissionDenied, "cannot restore the backup: the certificate of %s belongs to another cluster, "+
+		"which may have revoked it. Run the restore on the machine of the new coordinator, "+
 		"or use a certificate from `lockstep certs --role admin`", cert.Subject.CommonName)
 }
 
@@ -129,6 +130,9 @@ func (s *Service) Claimed(by string) {
 }
 
 func (s *Service) reinstalled(by string) error {
-	return fmt.Errorf("the cluster at %s lists this address as its coordinator %s, but %s does not contain that coordinator's data. To rejoin, remove the coordinator with `lockstep cluster remove`, and start this one with --join %[1]s (as a daemon, with --join, --peers and an empty --data-dir). To start a new cluster instead, stop the old cluster's coordinators",
+	return fmt.Errorf("the running cluster at %s expects one of its coordinators at this address (%s), but that coordinator's data "+
+		"is missing from %s.\nTo rejoin, remove the old coordinator with `lockstep cluster remove`, and start this one with --join "+
+		"%[1]s (as a daemon, with --join, --peers and an empty --data-dir).\n"+
+		"To start a new cluster instead, stop the old cluster's coordinators",
 		by, s.conf.Advertise, s.conf.DataDir)
 }

@@ -51,7 +51,8 @@ func (s *Surveyor) Survey(ctx context.Context, r *pb.SurveyRequest) (*survey.Clu
 		if required != "" {
 			required = " with the labels " + required
 		}
-		return nil, status.Errorf(codes.FailedPrecondition, "the cluster has no worker%.200s that this job may use: check `lockstep workers` and `lockstep cluster limit`, or give the number of machines to plan for", required)
+		return nil, status.Errorf(codes.FailedPrecondition, "cannot plan the job, because the cluster has no worker%.200s that this "+
+			"job may use. Check `lockstep workers` and `lockstep cluster limit`, or give the number of machines to plan for", required)
 	}
 	if r.Probe {
 		s.probes.refresh(ctx, usable, s.measureLink)

@@ -13,7 +13,8 @@ import (
 // log has caught up with the group.
 const newLogKey = "new log"
 
-var errAbstains = errors.New("this coordinator has a new --data-dir, so it cannot vote in elections until a leader has sent it the cluster's state: start the other coordinators")
+var errAbstains = errors.New("this coordinator cannot vote for a leader yet, because its --data-dir is new and does not have the " +
+	"cluster's state. Start the other coordinators, so that it can copy the state from their leader")
 
 // ballot keeps a node with a newly created log from voting unsafely. Such a node may have lost its disk, including
 // entries that it had acknowledged. Together with a lagging member, it could elect a leader that lacks these committed

@@ -60,7 +60,8 @@ func refusal(answer byte) error {
 	case raftCluster:
 		return errors.New("the two coordinators belong to different clusters: stop the one that was reinstalled, and start it with --join and an empty data directory")
 	case raftCallee:
-		return errors.New("the expected coordinator no longer has this address: start it at its new address")
+		return errors.New("the connection was meant for one coordinator, but a different one now has that address. " +
+			"Start the missing coordinator at its new address")
 	case raftCopy:
 		return errors.New("two coordinators with the same name are running at different addresses: stop the one that has the older copy of the data")
 	case raftForgotten:
@@ -68,7 +69,8 @@ func refusal(answer byte) error {
 	case raftRemoved:
 		return errRemoved
 	}
-	return errors.New("the connecting coordinator is not among --peers or the members of the group: `lockstep nodes` lists the members")
+	return errors.New("the connecting coordinator is not a member of this cluster, and is not listed in --peers. " +
+		"Run `lockstep nodes` to see the members")
 }
 
 // Peers maps the ids of the group's nodes to their addresses.

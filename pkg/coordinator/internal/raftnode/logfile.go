@@ -96,8 +96,8 @@ func openLocked(dir string, lock io.Closer, noSync bool, fill func(*logStore) er
 	lease, _ := lock.(*filelock.Lease)
 	if lease != nil {
 		if _, err := os.Stat(path); err == nil && !isJournal(path) {
-			return nil, fmt.Errorf("%s was created with file locks and needs them, but its file system does not support them on this machine: "+
-				"enable them, or move %s to a local disk and pass that as --data-dir (--dir of `lockstep up`)", path, dir)
+			return nil, fmt.Errorf("%s needs file locks, but its file system does not support them on this machine. "+
+				"Enable file locks, or move %s to a local disk and pass that as --data-dir (--dir of `lockstep up`)", path, dir)
 		}
 		open = openJournal
 	}
@@ -162,6 +162,6 @@ func (n *Node) WatchLock(ctx context.Context) error {
 }
 
 func damaged(what any) error {
-	return fmt.Errorf("it is damaged (%v): restore the data directory from a backup; or, if a quorum of the group "+
-		"still works, move the directory away and restart this coordinator: it then copies the state from the others", what)
+	return fmt.Errorf("it is damaged (%v). If a quorum of the coordinators still works, move the data directory away and restart "+
+		"this coordinator, which then copies the state from the others. Otherwise restore the data directory from a backup", what)
 }

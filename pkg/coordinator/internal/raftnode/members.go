@@ -59,7 +59,8 @@ func (n *Node) openGroup() error {
 	if changed && len(ids) > 0 && n.members.Owner == n.conf.ID {
 		return fmt.Errorf("coordinator %s was removed from its group, whose remaining members were %s: %s", n.conf.ID, strings.Join(ids, ", "), n.rejoin(n.Members()[ids[0]]))
 	}
-	return fmt.Errorf("--data-dir %s belongs to the coordinators %s, but --peers and --id name %s: correct them, or use a new directory for a new cluster",
+	return fmt.Errorf("--data-dir %s belongs to a cluster with the coordinators %s, but --peers and --id list %s. "+
+		"Correct those flags, or use a new directory to start a new cluster",
 		n.conf.DataDir, strings.Join(ids, ", "), strings.Join(given, ", "))
 }
 

@@ -65,7 +65,7 @@ func TestRaftOfAnotherGroup(t *testing.T) {
 		caller.tls, caller.cluster = unsecured, ours
 		caller.logVersion = newestLog
 		_, err := caller.Dial(at, patient)
-		if err == nil || !strings.Contains(err.Error(), "it refuses the connection from "+PeerName(caller.id, caller.advertise, newestLog())+": the connecting coordinator is not among --peers") {
+		if err == nil || !strings.Contains(err.Error(), "it refuses the connection from "+PeerName(caller.id, caller.advertise, newestLog())+": the connecting coordinator is not a member") {
 			t.Errorf("coordinator %s at %s: %v", caller.id, caller.advertise, err)
 		}
 	}

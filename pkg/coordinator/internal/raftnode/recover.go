@@ -99,7 +99,8 @@ func (n *Node) load() error {
 // unreachable.
 func checkAlone(group []raft.Server, id string, dialer secure.Dialer) error {
 	if !slices.ContainsFunc(group, func(s raft.Server) bool { return string(s.ID) == id }) {
-		return fmt.Errorf("%s is not one of the coordinators that this data directory lists: correct --id", id)
+		return fmt.Errorf("this data directory belongs to a cluster that has no coordinator %s. "+
+			"Set --id to the name of the coordinator that used the directory", id)
 	}
 	for _, other := range group {
 		if string(other.ID) == id {

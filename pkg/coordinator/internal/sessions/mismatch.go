@@ -22,7 +22,8 @@ func (srv *Server) clearBlameInMixedRing(j *cluster.Job, op *cluster.Mismatch) {
 		return
 	}
 
-	srv.Log.Warn("workers that run different releases computed different results", zap.String("job", j.ID), zap.String("report", op.Error))
+	srv.Log.Warn("workers computed different results, possibly because they run different lockstep releases. "+
+		"Install the same release on all workers", zap.String("job", j.ID), zap.String("report", op.Error))
 	op.Outvoted = false
 	op.Error = convert.Truncate(fmt.Sprintf("workers that run the releases %s computed different results. That may be a bug in lockstep rather than a faulty machine. Install one release on all workers, then resume the job", strings.Join(releases, " and ")))
 }

@@ -144,7 +144,8 @@ func (f *Finder) tryAdopt(ctx context.Context, op *cluster.Submit, paused, mayRe
 			op.Spec, op.Adopts = spec, &cluster.Adoption{Job: portable, Paused: paused}
 			return append(notes, j.describe()), nil
 		case ctx.Err() != nil, errors.Is(err, blobstore.ErrFull):
-			return notes, fmt.Errorf("cannot copy the saved state of %s from %s: %w", j.ID, j.DataDir, err)
+			return notes, fmt.Errorf("cannot continue the earlier job %s, because its saved state could not be copied from %s: %w",
+				j.ID, j.DataDir, err)
 		case mayRetry && (errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESTALE)):
 			return nil, errVanished
 		}

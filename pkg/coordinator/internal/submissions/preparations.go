@@ -157,7 +157,7 @@ func (m *Manager) check(ctx context.Context, u *cluster.Submission) (_ *pb.Submi
 		err = proto.Unmarshal(text, r)
 	}
 	if err != nil {
-		return nil, status.Errorf(codes.Internal, "cannot read the request of %s: %v; submit it again", u.ID, err)
+		return nil, status.Errorf(codes.Internal, "the coordinator cannot read its stored copy of %s: %v. Submit the job again", u.ID, err)
 	}
 
 	return m.replicateAndQueue(ctx, r, u)

@@ -165,7 +165,8 @@ func (b Backend) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb
 func (b Backend) DataRoot(job string) (string, error) {
 	j, err := b.Job(job)
 	if err != nil || j.Abridged() {
-		return "", fmt.Errorf("the cluster no longer knows where the data of job %s are: %s", job, ChooseData)
+		return "", fmt.Errorf("cannot reuse the data of job %s, because the cluster no longer has a record of its location: %s",
+			job, ChooseData)
 	}
 	return j.DataRoot, nil
 }
