@@ -211,7 +211,8 @@ func (d *decoder) preshuffle(s *Spec) dataset.Preshuffle {
 		return dataset.PreshuffleNever
 	}
 	if s.Draws > 1 {
-		d.fail("preshuffle", "cannot be combined with draws, because it would mix the parts that draws trains on in separate epochs; remove preshuffle or draws")
+		d.fail("preshuffle", "cannot be combined with `draws`. That setting trains on a different section of the file in each "+
+			"epoch, and shuffling would mix the sections. Remove `preshuffle` or `draws`")
 	}
 	return dataset.PreshuffleAlways
 }
@@ -294,8 +295,9 @@ func (d *decoder) check(s *Spec) {
 		d.fail("global_batch", "%d is less than the %d lanes (slices of the batch), and every lane needs a record in each step; raise global_batch or lower lanes", s.GlobalBatch, s.Lanes)
 	}
 	if s.Draws > 1 && (s.Data.Test.Fraction+s.Data.Validation.Fraction > 0 || s.Data.Test.Folds+s.Data.Validation.Folds > 0) {
-		d.fail("draws", "cannot be combined with a test or validation split of the training file, "+
-			"because records that are held out of one draw would be trained on in the others; put the test and validation data in separate files")
+		d.fail("draws", "cannot be combined with a test or validation split of the training file. "+
+			"With `draws`, the file holds several copies of each record, so copies of the held-out records would still be trained on. "+
+			"Put the test and validation data in separate files")
 	}
 	switch w := s.Workers; {
 	case w.Min > w.Max:
@@ -307,8 +309,8 @@ func (d *decoder) check(s *Spec) {
 	}
 	if s.Lanes > 0 && s.GlobalBatch >= s.Lanes && s.Workers.Records > 0 {
 		if lane := (s.GlobalBatch + s.Lanes - 1) / s.Lanes; s.Workers.Records < lane {
-			d.fail("workers.records", "%d is less than the %d records of a lane (global_batch divided by lanes), which a worker must compute at once; "+
-				"raise workers.records or lanes", s.Workers.Records, lane)
+			d.fail("workers.records", "%d is too small: a worker must process at least %d records at once (global_batch divided by "+
+				"lanes). Raise workers.records or lanes", s.Workers.Records, lane)
 		}
 	}
 }

@@ -33,7 +33,8 @@ func (r Reader) applyDeferred(root *node, deferred []entry, ps *problems) {
 		case hasTrainingDefaults(root) && (lacksSection(root, path) || r.needsDefault(root, path)):
 			waiting = append(waiting, e)
 		case other != "":
-			ps.add(e.at, "the job's %s is %s, not %s, so this setting does not apply; `lockstep validate --resolved` shows the defaults", joinPath(path[:2]), other, path[2].key)
+			ps.add(e.at, "this setting does not apply, because the job's %s is %s, not %s. "+
+				"Run `lockstep validate --resolved` to see the job with its defaults", joinPath(path[:2]), other, path[2].key)
 		default:
 			r.assign(root, path, e.at, e.value, ps)
 		}

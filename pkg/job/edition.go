@@ -19,8 +19,8 @@ func checkEdition(root *node, ps *problems) bool {
 		return true
 	}
 
-	ps.add(root.locate("edition"), "edition: the job needs edition %d, and lockstep %s supports only editions (revisions of its arithmetic) up to %d; "+
-		"install a newer release",
+	ps.add(root.locate("edition"), "edition: the job needs edition %d of lockstep's arithmetic, but lockstep %s supports only "+
+		"editions up to %d; install a newer release",
 		stated, buildinfo.Number, edition.Newest)
 	return false
 }
@@ -47,7 +47,8 @@ func (d *decoder) edition() int {
 	}
 
 	if stated == edition.First {
-		d.fail("edition", "is %d, but %s needs edition %d; remove edition from the job, so that lockstep chooses it, or remove that setting", stated, field, needed)
+		d.fail("edition", "is %d, but %s needs edition %d. Remove that setting, or remove `edition` so that lockstep chooses "+
+			"a suitable one", stated, field, needed)
 	}
 	// The job may state a lower edition (numerics version) than its fields need. It is safe to use the edition that the
 	// fields need, because editions 10 to 13 compute the same results. A later edition is never implied.

@@ -42,7 +42,8 @@ func (s *Spec) Explain(err error) error {
 // or an error of type Problems.
 func (s *Spec) CheckInput(in nn.Input, stepsPerEpoch int) (*nn.Plan, error) {
 	if !s.Pinned() {
-		return nil, s.Explain(nn.Error{Path: "model", Msg: "the pretrained model has not been resolved to its files yet; use the job that package prepare returns"})
+		return nil, s.Explain(nn.Error{Path: "model", Msg: "cannot check the network, because the pretrained model's files have not " +
+			"been located yet. Call prepare.New first, and use the job that it returns"})
 	}
 	mixed, err := dataset.CheckAugment(s.Augment, in)
 	if mixed { // Augmentations that mix records are only allowed for data with a single target.

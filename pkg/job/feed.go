@@ -21,7 +21,8 @@ func (d *decoder) checkFeed(s *Spec) {
 		return
 	}
 	if _, ok := s.Data.Options.(*dataset.Arrays); !ok && s.Data.Options != nil {
-		d.fail("feed", "works only with data of the format arrays; use %s, or remove feed", remedy.Set("data.format", "arrays"))
+		d.fail("feed", "streaming batches from a data loader needs data of the format arrays. Use %s, or remove `feed`",
+			remedy.Set("data.format", "arrays"))
 	}
 
 	for _, f := range []struct {
@@ -32,12 +33,13 @@ func (d *decoder) checkFeed(s *Spec) {
 		{"local_steps", s.Net.LocalSteps != nil}, {"calibrate", s.Calibrate}, {"data.refit", s.Data.Refit},
 	} {
 		if f.used {
-			d.fail(f.path, "cannot be used with feed, where a loader makes the batches while the job trains; remove one of them")
+			d.fail(f.path, "is not supported when a data loader streams the batches (the job sets `feed`). Remove this setting or `feed`")
 		}
 	}
 	for i, f := range []dataset.Files{s.Data.Validation, s.Data.Test} {
 		if !f.IsZero() && f.Path == "" {
-			d.fail([]string{"data.validation", "data.test"}[i], "must be a separate file, because with feed, data.train holds only a sample of the training data")
+			d.fail([]string{"data.validation", "data.test"}[i], "must be a separate file when a data loader streams the batches "+
+				"(the job sets `feed`). It cannot be split from data.train, which then holds only a sample")
 		}
 	}
 }

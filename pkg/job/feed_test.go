@@ -11,7 +11,7 @@ func TestFeedExcludesFields(t *testing.T) {
 	for setting, want := range map[string]string{
 		"edition=9":                       "feed needs edition 10",
 		"edition=9; scale={machines: 2}":  "needs edition 11",
-		"draws=2":                         "cannot be used with feed",
+		"draws=2":                         "Remove this setting or `feed`",
 		"data.validation={fraction: 0.1}": "must be a separate file",
 		"feed={}":                         "steps_per_epoch",
 	} {

@@ -44,7 +44,8 @@ func (r Reader) openModelFile(root *node, ps *problems) string {
 		return ""
 	}
 	if given := root.field("start").field("weights"); given != nil && given.value != file && name.at.set == "" {
-		ps.add(given.at, "start.weights: the field model already names %s as the file to start from; remove either start.weights or that model file", file)
+		ps.add(given.at, "start.weights: the job has two files of initial weights, this one and %s in the field `model`. "+
+			"Remove one of them from the job", file)
 	}
 	r.assign(root, []seg{{"start", -1}, {"weights", -1}}, name.at, &node{value: file, at: name.at}, ps)
 	name.value = startModel
@@ -90,9 +91,11 @@ func onlyFiles(fields map[string]any) {
 func (d *decoder) checkModelFile(n nn.Node, model string) {
 	switch whole := takesStartModel(d.root); {
 	case !whole && (model == startModel || strings.HasSuffix(model, ".safetensors")):
-		d.fail(n.Path, "a model file cannot be one of several layers; use %s, or list the layers and name the file in start.weights",
+		d.fail(n.Path, "a .safetensors model file cannot be used as one layer among others. Use it as the whole model with %s, "+
+			"or list all layers and load its weights with start.weights",
 			remedy.Set("model", remedy.Verbatim("FILE")))
 	case whole && d.root.field("start").field("weights") == nil:
-		d.fail(n.Path, "the job has no start.weights; name the model file there, or use %s", remedy.Set("model", remedy.Verbatim("FILE")))
+		d.fail(n.Path, "the job takes its model from the file in start.weights, but start.weights is not set. "+
+			"Set it to a model file, or use %s", remedy.Set("model", remedy.Verbatim("FILE")))
 	}
 }

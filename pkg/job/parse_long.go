@@ -75,7 +75,8 @@ func checkStoredSize(root *node, size int, ps *problems) {
 		return
 	}
 	if n := len(render(root)); n > maxLongBytes {
-		ps.add(wholeFile(), "the job has %d bytes in its stored form, which adds a space after each comma, but the limit is %d, even with a long list of layers", n, maxLongBytes)
+		ps.add(wholeFile(), "the job is too large: it has %d bytes after lockstep has reformatted it, but the limit is %d. "+
+			"Shorten its list of layers", n, maxLongBytes)
 	}
 }
 

@@ -54,7 +54,7 @@ func TestLongListsOfLayers(t *testing.T) {
 		"job.yaml:2:40: in a file of more than":                         " " + strings.Repeat("[", maxBytes),
 		"job.yaml:20003:5: this line has a character that is not UTF-8": lines + "\n  - \xe9",
 		"the limit is 4194304, even with a long list of layers":         strings.Repeat(lines, 6),
-		"bytes in its stored form":                                      " [{values: [" + strings.Repeat("1,", maxLongBytes/3) + "1]}]",
+		"bytes after lockstep has reformatted it":                       " [{values: [" + strings.Repeat("1,", maxLongBytes/3) + "1]}]",
 		"the limit is 131072":                                           " [relu]\nseed: " + strings.Repeat("1", maxBytes),
 	} {
 		if _, err := Decode("job.yaml", []byte(longJob(list)), nil); err == nil || !strings.Contains(err.Error(), want) {

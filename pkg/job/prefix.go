@@ -25,6 +25,7 @@ func (d *decoder) sharedPrefix(s *Spec) {
 		s.Net.Prefix = append(s.Net.Prefix, int32(token))
 	}
 	if s.Net.Prefix == nil && d.root.field("shared_prefix").field("tokens") != nil {
-		d.fail("shared_prefix.tokens", "is empty; remove it, so that the tokens are found in the training records")
+		d.fail("shared_prefix.tokens", "must not be empty. Remove it, and lockstep finds the common prefix of the training "+
+			"records by itself")
 	}
 }

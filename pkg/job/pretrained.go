@@ -265,15 +265,18 @@ func (d *decoder) pretrained(n nn.Node, earlier []Pretrained) Pretrained {
 	switch {
 	case len(wrong) > 0:
 	case a.Text("pooling") == noPooling && p.Output == pretrained.Embedding:
-		d.fail(n.Path+".pooling", "cannot be none, because the output embedding needs pooling; choose a pooling such as mean, or use %s", remedy.Set(n.Path+".output", "hidden"))
+		d.fail(n.Path+".pooling", "cannot be none when `output` is embedding; choose a pooling such as mean, or use %s",
+			remedy.Set(n.Path+".output", "hidden"))
 	case !topLevel.MatchString(n.Path):
 		d.fail(repetition.ReplaceAllString(n.Path, ""), "a pretrained model cannot be inside a block; move it to the top level of the list in model")
 	case len(n.From) > 1:
-		d.fail(n.Path+".from", "a pretrained model takes one input, but from lists %d; for a pair of texts, list both columns in one of data.inputs", len(n.From))
+		d.fail(n.Path+".from", "a pretrained model takes one input, but `from` lists %d. To give it a pair of texts, "+
+			"list both columns in one entry of data.inputs", len(n.From))
 	case slices.ContainsFunc(earlier, func(e Pretrained) bool { return e.Name == p.Name }):
 		d.fail(n.Path, "another pretrained model has the same name, or both have none; give each pretrained model a unique name")
 	case p.Tie != "" && !slices.ContainsFunc(earlier, func(e Pretrained) bool { return e.Name == p.Tie && e.Model == p.Model }):
-		d.fail(n.Path+".tie", "%q is not the name of an earlier entry with the model %s", p.Tie, p.Model)
+		d.fail(n.Path+".tie", "cannot share weights with %q: no earlier layer has that name and uses the same pretrained model, %s",
+			p.Tie, p.Model)
 	case p.SHA256 != "" && !sha256Form.MatchString(p.SHA256):
 		d.fail(n.Path+".sha256", "expected a SHA-256 checksum of 64 digits of 0-9 and a-f, got %.70q", p.SHA256)
 	case a.Has("config") && p.Output != "" && p.Mode != "":

@@ -27,8 +27,10 @@ func callJob[T any](ctx context.Context, j Job, o Options, do func(Job, runner.T
 		switch {
 		case j.Train == nil && j.Test == nil:
 			return do(j, on, observe)
-		case j.Train == nil || j.Text == "" && j.File == "":
-			return result, errors.New("training on matrices needs both Job.Train and a job in Job.Text or Job.File")
+		case j.Train == nil:
+			return result, errors.New("Job.Test is set, but Job.Train is not; set Job.Train to the training matrices")
+		case j.Text == "" && j.File == "":
+			return result, errors.New("Job.Train needs a job that describes the model; set Job.Text or Job.File")
 		case j.DataRoot != "":
 			return result, errors.New("Job.Train cannot be combined with Job.DataRoot; remove Job.DataRoot, and name other files by absolute paths")
 		}

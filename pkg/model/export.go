@@ -24,8 +24,8 @@ func (m *Model) WriteSafetensors(w io.Writer) error {
 // WriteONNX exports the model in ONNX format. docs/reference/serving-and-export.md describes the contents of the file.
 func (m *Model) WriteONNX(w io.Writer) error {
 	if data := cmp.Or(m.pairs, m).parts.Data; data != nil && slices.ContainsFunc(data.Fit.Tokenizers, func(t shard.Tokenizer) bool { return t.Unpooled > 0 }) {
-		return fmt.Errorf("%s excludes its prompts from pooling (include_prompt: false), and an ONNX graph cannot tell the prompt from the text; "+
-			"export it as a Hugging Face folder instead", m.Name())
+		return fmt.Errorf("%s cannot be exported to ONNX: it leaves the prompt's tokens out of its embedding "+
+			"(include_prompt: false), which the ONNX export does not support. Export it as a Hugging Face folder instead", m.Name())
 	}
 	if m.task.ONNX != nil {
 		if _, err := m.task.ONNX(m); err != nil {

@@ -39,7 +39,7 @@ func (m *Model) ExportDifference() string {
 
 func (m *Model) compareWithFloat32() (string, error) {
 	if 4*float64(m.parts.Plan.Int8Weights()) > freeMemory()*3/4 {
-		return "", errors.New("the original weights may not fit into memory")
+		return "", errors.New("there may not be enough free memory to load the unquantized weights")
 	}
 	plan, err := m.parts.planIn(Float32)
 	if err != nil {

@@ -48,7 +48,7 @@ func (m *Model) CheckRawONNX() error {
 }
 
 // networkAlone is the fallback advice in errors of the raw ONNX export. It works for every model.
-const networkAlone = "export the network alone, without --raw"
+const networkAlone = "export without --raw and do the preprocessing and postprocessing in your own code"
 
 func (m *Model) rawGraph() (raw exporter.Raw, err error) {
 	table, ok := m.parts.Job.Data.Options.(*dataset.CSV)
@@ -61,13 +61,15 @@ func (m *Model) rawGraph() (raw exporter.Raw, err error) {
 	for _, c := range m.parts.Data.Fit.Columns {
 		switch {
 		case c.Tails:
-			return raw, fmt.Errorf("an ONNX graph cannot normalize numbers with quantile_tails; train with %s, or %s", remedy.Set("data.normalise", "quantile"), networkAlone)
+			return raw, fmt.Errorf("an ONNX export with --raw cannot include the normalization quantile_tails. "+
+				"Train again with %s, or %s", remedy.Set("data.normalise", "quantile"), networkAlone)
 		case !exporter.Encodable(c):
 			refused, first = append(refused, fmt.Sprintf("%q (%s)", c.Name, c.Type)), cmp.Or(first, c.Name)
 		}
 	}
 	if refused != nil {
-		return raw, fmt.Errorf("ONNX cannot encode the columns %s; train with another type for them, such as %s or ignore, or run the model with `lockstep serve`, or %s",
+		return raw, fmt.Errorf("an ONNX export with --raw cannot include the preprocessing of the columns %s. "+
+			"Train again with another type for them, such as %s or ignore. You can also run the model with `lockstep serve`, or %s",
 			strings.Join(refused, ", "), remedy.Column(first, "category"), networkAlone)
 	}
 
@@ -76,9 +78,11 @@ func (m *Model) rawGraph() (raw exporter.Raw, err error) {
 		h := &m.heads[i]
 		switch {
 		case h.intervals != nil:
-			return raw, fmt.Errorf("an ONNX graph cannot calibrate quantiles; train with %s, or %s", remedy.Set("calibrate", false), networkAlone)
+			return raw, fmt.Errorf("an ONNX export with --raw cannot include the calibration of this model's prediction intervals. "+
+				"Train again with %s, or %s", remedy.Set("calibrate", false), networkAlone)
 		case h.Means || h.predicts != nil || len(o.Shape) != 1:
-			return raw, fmt.Errorf("an ONNX graph cannot convert the outputs of the loss %s to the units of the data; %s", o.Loss, networkAlone)
+			return raw, fmt.Errorf("an ONNX export with --raw cannot include the postprocessing that a model with the loss %s "+
+				"needs. Instead, %s", o.Loss, networkAlone)
 		}
 
 		head := h.rawHead()

@@ -34,8 +34,8 @@ var (
 	ErrNoJob = errors.New("the model file does not contain the job that it was trained with; give the job file")
 	// ErrNoCoding means that a model file does not record how its training data were encoded, which is typical of files
 	// from other programs. Build the Model with [New] from the training data instead.
-	ErrNoCoding = errors.New("the model file does not record how its training data were encoded; on a machine that has the training data, " +
-		"`lockstep export FILE --job JOB --safetensors NEW` writes a file that does")
+	ErrNoCoding = errors.New("the model file does not record how its training data were encoded. " +
+		"To add that information, run `lockstep export FILE --job JOB --safetensors NEW` on a machine that has the training data")
 )
 
 // File holds the content of a model file.

@@ -61,7 +61,8 @@ func (p Parts) setThresholds(text string, heads []head) (err error) {
 	copy(h.thresholds, stored)
 	switch {
 	case text == AutoThreshold && stored == nil:
-		return fmt.Errorf("%s has no tuned thresholds for auto to use; train it again with tune_thresholds, or give a probability, such as 0.3", p.Name)
+		return fmt.Errorf("cannot use the threshold auto, because %s has no tuned thresholds. Give a probability such as 0.3, "+
+			"or train it again with tune_thresholds", p.Name)
 	case text == AutoThreshold, text == "":
 		return nil
 	}
@@ -96,8 +97,8 @@ func (p Parts) thresholdOf(text string, heads []head) (*threshold, error) {
 	if i := strings.LastIndex(text, "="); i >= 0 {
 		class, number = text[:i], text[i+1:]
 	} else if stored == nil {
-		return nil, fmt.Errorf("%s has no tuned threshold, because only a model that is trained on a table with validation data gets one; "+
-			"give a class and a probability, such as %s=0.2", p.Name, classes[1])
+		return nil, fmt.Errorf("the threshold must be a class and a probability, such as %s=0.2, because %s has no tuned threshold. "+
+			"A threshold is tuned only when a model is trained on a table with validation data", classes[1], p.Name)
 	} else {
 		class = stored.Class
 		if text == AutoThreshold {

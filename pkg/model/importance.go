@@ -35,7 +35,8 @@ func (m *Model) Importances(ctx context.Context, s *Stream) (baseline Importance
 
 	b, rows := s.NewBatch(maxShuffled), 0
 	if slices.ContainsFunc(b.Targets, func(c nn.Column) bool { return c.I32 == nil && c.F32 == nil }) {
-		return baseline, nil, errors.New("importances need records with their targets; create the stream with StreamLabeled instead of StreamFile")
+		return baseline, nil, errors.New("column importances need labeled records; create the stream with StreamLabeled instead " +
+			"of StreamFile")
 	}
 	err = s.Each(ctx, func(r *dataset.Record) error {
 		if r.Err != nil {

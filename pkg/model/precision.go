@@ -44,8 +44,8 @@ func (p Parts) planIn(precision string) (*nn.Plan, error) {
 	plan, err := p.Plan.AllInt8()
 	if err == nil && plan.Int8Weights() == 0 {
 		err = fmt.Errorf("int8 would change nothing, because %s has no layer that can be quantized; use float32. "+
-			"Only dense and attention layers with at least %d inputs and outputs qualify, "+
-			"and conv2d layers with at least %d that are neither grouped nor 3 x 3 with stride 1", p.Name, tensor.Int8Block, tensor.Int8Channels)
+			"A dense or attention layer needs at least %d inputs and outputs. A conv2d layer needs at least %d channels, "+
+			"and must be neither grouped nor 3 x 3 with stride 1", p.Name, tensor.Int8Block, tensor.Int8Channels)
 	}
 	return plan, err
 }

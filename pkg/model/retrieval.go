@@ -180,11 +180,13 @@ func (m *Model) RankCorpus(ctx context.Context, c Corpus) (*Retrieval, error) {
 	case !m.Ranks():
 		return nil, fmt.Errorf("%s neither embeds texts nor scores pairs of them, so it cannot rank a corpus", m.Name())
 	case reranks && (c.Retriever == nil || !c.Retriever.embedsText()):
-		return nil, fmt.Errorf("%s is a reranker; it needs a retriever to find its candidates, so name a text embedding model as the retriever", m.Name())
+		return nil, fmt.Errorf("%s is a reranker, so it cannot search a corpus by itself. "+
+			"Give a text embedding model as the retriever, which finds the documents to rerank", m.Name())
 	case reranks:
 		searcher, n = c.Retriever, cmp.Or(max(c.Candidates, 0), 100)
 	case c.Retriever != nil:
-		return nil, fmt.Errorf("%s searches the corpus itself; only a reranker needs a retriever, so leave the retriever out", m.Name())
+		return nil, fmt.Errorf("a retriever was given, but %s is an embedding model and searches the corpus by itself. "+
+			"Remove the retriever, which only a reranker needs", m.Name())
 	}
 	queries, corpus, err := openBEIR(c.Dir, c.Qrels)
 	if err != nil {

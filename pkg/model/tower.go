@@ -28,7 +28,8 @@ func (m *Model) tower() (tower *Model, err error) {
 	} else if m.options.Column != "" && m.task.WithColumn != nil {
 		m.parts.Job = m.task.WithColumn(spec, m.options.Column)
 	} else if m.options.Column != "" {
-		return nil, fmt.Errorf("%s reads the columns that it was trained on; you can choose a different column only for an embedding model or a token classifier", m.Name())
+		return nil, fmt.Errorf("cannot choose an input column for %s, which always reads the columns that it was trained on. "+
+			"Choosing a column works only for an embedding model or a token classifier", m.Name())
 	}
 	described := &Model{parts: Parts{Name: m.Name(), Job: spec, Data: data, Plan: m.parts.Plan}, pairs: m}
 	if m.options.Prompt != "" || described.embedsText() {

@@ -328,12 +328,12 @@ func TestModelFile(t *testing.T) {
 		{[]string{"optimizer.adamw.lr=0.5", "global_batch=1"}, "optimizer: {adamw: {lr: 0.5, weight_decay: 0.2}}"},
 		{[]string{"data.train=classes.csv"}, "test: {fraction: 0.25}"},
 		{[]string{"data.lenght=3"}, `lenght`},
-		{[]string{"model.mode=full"}, "first.safetensors does not contain one"},
+		{[]string{"model.mode=full"}, "first.safetensors was not built on one"},
 		{[]string{"data.format=images"}, "reads data of format csv"},
 		{[]string{"model=missing.safetensors"}, "cannot continue training from missing.safetensors"},
-		{[]string{"model=empty.safetensors"}, "does not describe its network"},
-		{[]string{"model=[{pretrained: first.safetensors}, dense]"}, "cannot be one of several layers"},
-		{[]string{"start=null"}, "has no start.weights"},
+		{[]string{"model=empty.safetensors"}, "holds only weights"},
+		{[]string{"model=[{pretrained: first.safetensors}, dense]"}, "one layer among others"},
+		{[]string{"start=null"}, "start.weights is not set"},
 		{[]string{"data.columns.town=category"}, "columns: {kind: category, town: category}"},
 		{[]string{"model=base", "data.format=language", "start={weights: first.safetensors, standalone: true}"}, "start.standalone: is filled in by lockstep and cannot be set by hand"},
 	} {
@@ -432,7 +432,7 @@ func TestAutomaticJobKeepsItsEncoder(t *testing.T) {
 		for next, same := range map[string]bool{bert: true, "hf://tiny/bert": true, other: false, "hf://tiny/other": false} {
 			spec, err := job.Decode("job.yaml", []byte(text), []string{fromFirst, "model.auto.text_encoder=" + next})
 			noError(t, err)
-			if _, err := prepare.Outline(t.Context(), spec, root); (err == nil) != same || !same && !strings.Contains(err.Error(), "a different encoder") {
+			if _, err := prepare.Outline(t.Context(), spec, root); (err == nil) != same || !same && !strings.Contains(err.Error(), "trained with a different one") {
 				t.Errorf("%s after %s: %v", next, encoder, err)
 			}
 		}

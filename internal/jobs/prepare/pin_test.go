@@ -149,7 +149,7 @@ func TestMistakesWithPretrainedModels(t *testing.T) {
 		"data={format: text, train: texts.csv}":                             "format",
 		"model=[{pretrained: bert}, {pretrained: bert}]":                    "a unique name",
 		"model=[{residual: [{pretrained: bert}]}]":                          "cannot be inside a block",
-		"model=[{pretrained: {model: bert, tie: other}}]":                   "not the name of an earlier entry",
+		"model=[{pretrained: {model: bert, tie: other}}]":                   "no earlier layer has that name",
 		"model={pretrained: bert, sha256: " + strings.Repeat("a", 64) + "}": "but the job requires aaaa",
 	} {
 		if _, err := prepareFineTuning(t, root, fineTuning, set); err == nil || !strings.Contains(err.Error(), want) {

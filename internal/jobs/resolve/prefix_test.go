@@ -133,7 +133,7 @@ func TestWarningsAboutThePrefix(t *testing.T) {
 		{stored, "shared_prefix.enabled=false", "tokens has no effect", false},
 		{stored + "scale: {machines: 8, cores: 1, network: 100Gbit, latency: 0s}\n", "epochs=50", "faster without it", false},
 		{promptJob, "shared_prefix.tokens=[1,2,3]", "do not begin with the tokens", false},
-		{promptJob, "shared_prefix.fraction=0.5", "fraction has no effect", true},
+		{promptJob, "shared_prefix.fraction=0.5", "fraction is ignored", true},
 		{promptJob, "shared_prefix.tokens=[1,99999]", "token 99999 is outside the model's vocabulary of 512 tokens", false},
 		{promptJob, "model.lora_dropout=0.1", "as dropout does; to share the tokens, remove lora_dropout, which is 0.1", false},
 		{promptJob, "model.lora_dropout=0.1 data.train=most.jsonl shared_prefix=true", "75 % of the records begin with", false},
@@ -156,7 +156,7 @@ func TestWarningsAboutThePrefix(t *testing.T) {
 	if j := resolved(t, root, stored); resolve.PrefixSlowdown(j, 2) != "" || !strings.Contains(resolve.PrefixSlowdown(j, 100), "on 8 workers") {
 		t.Errorf("the warning for 2 workers is %q, and for 100 %q", resolve.PrefixSlowdown(j, 2), resolve.PrefixSlowdown(j, 100))
 	}
-	if _, err := job.Decode("job.yaml", []byte(stored), []string{"shared_prefix.tokens=[]"}); err == nil || !strings.Contains(err.Error(), "is empty") {
+	if _, err := job.Decode("job.yaml", []byte(stored), []string{"shared_prefix.tokens=[]"}); err == nil || !strings.Contains(err.Error(), "must not be empty") {
 		t.Errorf("a prefix without tokens gives the error %v", err)
 	}
 }
