@@ -52,7 +52,7 @@ func TestImportOfAnySize(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 	for input, want := range map[string]string{
-		"":       "has records of shape ?x?x1: the file does not fix the shape of the input\n  pass the shape with numbers in place of the question marks, such as --input",
+		"":       "has records of shape ?x?x1: the file leaves the size of some input axes open\n  pass the shape with numbers in place of the question marks, such as --input",
 		"9x10x3": "has records of shape ?x?x1, which does not match the given shape [9 10 3]", "9x": "--input 9x: expected the shape of a record",
 	} {
 		if _, err := typed(t, "import", file, "--out", to, "--input", input); err == nil || !strings.Contains(err.Error(), want) {

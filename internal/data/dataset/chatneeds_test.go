@@ -127,7 +127,7 @@ func TestTheWarningOfTheLengthForSmallLosses(t *testing.T) {
 func TestOnlyADamagedFileOfChatsIsCalledSo(t *testing.T) {
 	const list = `[{"prompt": "a", "completion": "b"}]`
 	for content, want := range map[string]string{
-		string(packed([]byte(`{"a": ` + list + `, "b": ` + list + "}"))): "has the lists a, b",
+		string(packed([]byte(`{"a": ` + list + `, "b": ` + list + "}"))): "lists of records (a, b)",
 		string(packed([]byte(list))[:30]):                                "gzip file is incomplete",
 	} {
 		d := newLanguageData(t, "a.json.gz", content, 64, "")

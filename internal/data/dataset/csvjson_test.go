@@ -34,7 +34,7 @@ func TestBadJSON(t *testing.T) {
 		"[" + good + `, {"area": "1,5", "where": "north", "price": 1}]`:   `t.json: record 1: column "area": "1,5"`,
 		"[\n" + good + ",\n{\"area\": None}]":                             "t.json: is not valid JSON: line 3: invalid character 'N'",
 		"[" + good + ",\n{\"where\": \"Köln, K\xf6ln, Düren, Münster\"}]": "t.json: is not valid JSON: line 2 is not UTF-8",
-		`{"a": [` + good + `], "b": [[1]]}`:                               "t.json: has the lists a, b, but none called train",
+		`{"a": [` + good + `], "b": [[1]]}`:                               "t.json: has several lists of records (a, b), and none is called train",
 		`[{"area": 1, "where": "north", "age": 1, "cost": 1}]`:            `t.json has no column "price"; its columns are area, where, age, cost`,
 	} {
 		root := writeFiles(t, map[string][]byte{"t.json": []byte(text)})

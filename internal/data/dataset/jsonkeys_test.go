@@ -106,7 +106,7 @@ func TestLimitOnJSONColumns(t *testing.T) {
 		}
 	}
 
-	if _, err := readTable(t, root, "sparse.jsonl", CSV{Rules: 6}); !strings.Contains(fmt.Sprint(err), "10000 if few records share them") {
+	if _, err := readTable(t, root, "sparse.jsonl", CSV{Rules: 6}); !strings.Contains(fmt.Sprint(err), "10000 if most records lack") {
 		t.Errorf("rules 6 give %v", err)
 	}
 	if _, err := readTable(t, root, "one.json", CSV{}); err != nil {

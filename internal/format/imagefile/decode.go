@@ -82,7 +82,7 @@ func Decode(data []byte, rules Rules) (p *Image, err error) {
 	}
 	// The first frame of an animation has its own bounds, which must lie within the size that the header declares.
 	if !img.Bounds().In(image.Rect(0, 0, size.Width, size.Height)) {
-		return nil, fmt.Errorf("is a damaged %s file: a part lies outside of the image; copy it again", k.name)
+		return nil, fmt.Errorf("is a damaged %s file: its pixels lie outside the size that its header declares; copy it again", k.name)
 	}
 	s := newCanvas(size.Width, size.Height, rules.Background)
 	img, s.used = reduceDepth(img, rules)

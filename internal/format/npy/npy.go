@@ -66,7 +66,7 @@ func Open(file io.ReaderAt, size int64) (*Reader, error) {
 	}
 	r.rows, r.byColumn = shape[0], fortran && len(shape) == 2 && r.names == nil
 	if r.rowSize == 0 {
-		return nil, fmt.Errorf("is an array of shape %v, which has no columns; save one with values", shape)
+		return nil, fmt.Errorf("is an empty array of shape %v; a table needs at least one column", shape)
 	}
 	if r.rows > (size-start)/int64(r.rowSize) {
 		return nil, fmt.Errorf("is truncated: it declares %d rows of %d bytes, but has only %d bytes of data; copy it again", r.rows, r.rowSize, size-start)
@@ -157,7 +157,8 @@ func (r *Reader) add(name string, descr any, shape []int64) error {
 	for _, n := range shape {
 		count = min(count*min(n, maxColumns+1), maxColumns+1)
 	}
-	tooWide := fmt.Errorf("has more than %d columns or %d MiB in a row; check whether the array is transposed", maxColumns, maxRow>>20)
+	tooWide := fmt.Errorf("has rows that are too wide (the limits are %d columns and %d MiB); "+
+		"check whether the array is transposed", maxColumns, maxRow>>20)
 	if count > maxColumns {
 		return tooWide
 	}

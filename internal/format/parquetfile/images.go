@@ -83,9 +83,9 @@ func (r *Reader) chooseColumn(what string, isDeclared func(*node) bool, usual ..
 	case len(declared) == 1:
 		return declared[0], nil
 	case len(declared)+len(named) == 0:
-		return nil, fmt.Errorf("has no column of %s among %.200s; %s", what, strings.Join(r.names, ", "), readAsTable)
+		return nil, fmt.Errorf("has no column of %s (its columns are %.200s); %s", what, strings.Join(r.names, ", "), readAsTable)
 	}
-	return nil, fmt.Errorf("has several columns of %s among %.200s; %s", what, strings.Join(r.names, ", "), readAsTable)
+	return nil, fmt.Errorf("has several columns that could hold the %s (its columns are %.200s); %s", what, strings.Join(r.names, ", "), readAsTable)
 }
 
 // inNextRow advances by one row while reading only a single column. The callback must consume exactly one value from

@@ -114,7 +114,7 @@ func checkPages(file io.ReaderAt, size int64, chunk *format.ColumnMetaData) erro
 		// In a version 2 page, the definition and repetition levels are stored uncompressed before the values.
 		levels := int64(v2.DefinitionLevelsByteLength) + int64(v2.RepetitionLevelsByteLength)
 		if levels < 0 || levels > packed || packed > end-at || unpacked > max(smallPage, maxRatio*packed) || values > maxPageValues {
-			return fmt.Errorf("a page of %d bytes declares %d values in %d bytes", packed, values, unpacked)
+			return fmt.Errorf("a page header has implausible sizes: %d compressed bytes, %d values and %d uncompressed bytes", packed, values, unpacked)
 		}
 		if (!v2.IsCompressed.Valid || v2.IsCompressed.V) && packed > levels {
 			if err := checkUnpacked(io.NewSectionReader(file, at+levels, packed-levels), chunk.Codec, unpacked); err != nil {

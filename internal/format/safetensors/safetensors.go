@@ -96,7 +96,7 @@ func (t Tensor) check() error {
 		}
 	}
 	if kinds > 1 {
-		return fmt.Errorf("tensor %q has elements of %d types", t.Name, kinds)
+		return fmt.Errorf("tensor %q holds values of %d different types, but it may hold only one", t.Name, kinds)
 	}
 	n, err := elements(t.Shape)
 	if err != nil {

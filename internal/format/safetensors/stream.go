@@ -20,7 +20,8 @@ type Stream interface {
 
 // ErrChanged means that a file was overwritten while tensors were still being streamed from it. The user must restore
 // the file.
-var ErrChanged = errors.New("the file has changed since it was opened; restore it, and continue from the last checkpoint or open the model again")
+var ErrChanged = errors.New("the file was modified while lockstep was reading weights from it. " +
+	"Restore the file. Then continue from the last checkpoint, or open the model again")
 
 // File is an open file from which tensors can be streamed on demand.
 type File interface {

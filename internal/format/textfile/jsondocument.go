@@ -97,7 +97,8 @@ func recordsOfObject(object []byte, o JSONOptions) (document, error) {
 	case len(names) == 0, o.hasAnyColumn(object), o.Single && isOneRecord(object, list, o.Columns):
 		return listed(object), nil
 	case list == nil:
-		return document{}, fmt.Errorf("has the lists %s, but none called %s; put the records into a separate file", strings.Join(names, ", "), o.List)
+		return document{}, fmt.Errorf("has several lists of records (%s), and none is called %s; "+
+			"save the list that you want as a separate file", strings.Join(names, ", "), o.List)
 	}
 	return listed(list...), nil
 }

@@ -28,7 +28,8 @@ const (
 )
 
 // ErrTooWide means that the records have too many distinct keys for a table. The keys are probably data, such as IDs.
-var ErrTooWide = fmt.Errorf("has too many keys: a JSON table may have %d columns, or %d if few records share them", maxColumns, maxSparseColumns)
+var ErrTooWide = fmt.Errorf("has too many keys to be read as a table: the limit is %d distinct keys, "+
+	"or %d if most records lack most of them", maxColumns, maxSparseColumns)
 
 // Schema describes the structure of the records in a JSON document.
 type Schema struct {

@@ -51,8 +51,11 @@ func (f *splitFrame) records(wanted []string) (document, error) {
 
 	seen := map[string]bool{}
 	for _, name := range names {
-		if seen[name] || len(name) > maxColumnName {
-			return document{}, fmt.Errorf("column %.40q appears twice, or its name is too long; rename it", name)
+		if seen[name] {
+			return document{}, fmt.Errorf("column %.40q appears twice; rename one of the two", name)
+		}
+		if len(name) > maxColumnName {
+			return document{}, fmt.Errorf("the name of column %.40q is longer than %d bytes; shorten it", name, maxColumnName)
 		}
 		seen[name] = true
 	}

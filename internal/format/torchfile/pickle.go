@@ -86,7 +86,8 @@ func (u *unpickler) load() (any, error) {
 // text reads the next n bytes as a string.
 func (u *unpickler) text(n uint64) string {
 	if n > maxString || u.offset+int64(n) > maxPickleBytes {
-		u.fail(malformed("its pickle has more than %d bytes, or a string of more than %d; %s", maxPickleBytes, maxString, resave))
+		u.fail(malformed("its pickled metadata is too large (the limits are %d bytes in total and %d per string); %s",
+			maxPickleBytes, maxString, resave))
 	}
 	if u.err != nil {
 		return ""
@@ -236,7 +237,7 @@ func (u *unpickler) statement(op byte) {
 		u.pop(1)
 		as[*dict](u, u.top())
 	default:
-		u.fail(malformed("its pickle has the opcode %#02x at byte %d, which lockstep does not support because plain tensors do not need it; %s", op, u.offset-1, resave))
+		u.fail(malformed("it uses a pickle feature that lockstep does not support (opcode %#02x at byte %d); %s", op, u.offset-1, resave))
 	}
 }
 

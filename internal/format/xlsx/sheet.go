@@ -221,7 +221,7 @@ func (r *Rows) readRow() error {
 		line = integer(given)
 	}
 	if s.err == nil && (line <= r.aheadLine || line > maxRows) {
-		return fmt.Errorf("row %d follows row %d", line, r.aheadLine)
+		return fmt.Errorf("the row number %d is invalid after row %d", line, r.aheadLine)
 	}
 	r.aheadLine = line
 	for column := -1; !s.ends("row") && s.next(); {

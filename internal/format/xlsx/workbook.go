@@ -103,7 +103,7 @@ func partName(folder, target string) string {
 func (w *Workbook) open(name string, limit uint64) (io.ReadCloser, error) {
 	f := w.parts[name]
 	if f == nil {
-		return nil, corrupt(fmt.Errorf("it lacks the part %q", name))
+		return nil, corrupt(fmt.Errorf("its internal file %q is missing", name))
 	}
 	if size := f.UncompressedSize64; size > limit || size > smallPart && size/maxRatio > f.CompressedSize64 {
 		return nil, fmt.Errorf("expands from %d bytes to %d MiB when it is decompressed, which is too large; save the table as CSV or Parquet", f.CompressedSize64, size>>20)

@@ -29,7 +29,7 @@ const Block = 64
 const shifted = 128
 
 // ErrCorrupt means that the input is not a valid encoding of a vector of the expected length.
-var ErrCorrupt = errors.New("not a vector of packed integers")
+var ErrCorrupt = errors.New("the bit-packed integers are corrupt")
 
 // Append appends the encoding of v to dst. That takes at most 2+4*Block bytes for each block.
 // It may overwrite the spare capacity of dst.

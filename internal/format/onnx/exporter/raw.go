@@ -69,7 +69,8 @@ func WriteRaw(w io.Writer, plan *nn.Plan, tensors []onnx.Tensor, metadata map[st
 
 	for _, out := range g.Output {
 		if slices.ContainsFunc(g.Input, func(in *pb.ValueInfoProto) bool { return in.Name == out.Name }) {
-			return fmt.Errorf("onnx: the column %q has the name of an output of the graph; rename it, and train again", out.Name)
+			return fmt.Errorf("onnx: cannot export the model, because the input column %q has the same name as one of its outputs; "+
+				"rename the column, and train again", out.Name)
 		}
 	}
 	file.Graph = g.GraphProto

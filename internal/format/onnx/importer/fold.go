@@ -50,13 +50,13 @@ func folders() map[string]func(*operator) onnx.Tensor {
 func (o *operator) fold() {
 	f, ok := folders()[o.node.GetOpType()]
 	if !ok {
-		o.failf("it computes a constant in a way that is not supported")
+		o.failf("lockstep does not support this operator when all of its inputs are constants")
 		return
 	}
 	o.allowDynamic = true
 	t := f(o)
 	if o.err == nil && t.Other == "" && len(t.F32)+len(t.I64)+len(t.I32)+len(t.U8) != shapes.Size(t.Shape) {
-		o.failf("it is not supported for constants of these types and shapes")
+		o.failf("lockstep does not support this operator for the types and shapes of its constant inputs")
 	}
 	if o.err != nil {
 		return
@@ -98,7 +98,7 @@ func (o *operator) foldConstant() onnx.Tensor {
 	if v := o.floats("value_floats"); len(v) > 0 {
 		return onnx.Tensor{Shape: []int{len(v)}, F32: v}
 	}
-	o.failf("it has no tensor")
+	o.failf("it has no value attribute of a supported type")
 	return onnx.Tensor{}
 }
 
@@ -107,7 +107,7 @@ func (o *operator) foldFilled() onnx.Tensor {
 	if a := o.attribute("value", pb.AttributeProto_TENSOR); a != nil {
 		one, o.err = onnx.Decode(a.GetT())
 		if o.err == nil && (shapes.Size(one.Shape) != 1 || one.Other != "") {
-			o.failf("its value is not one number")
+			o.failf("its attribute \"value\" must be a single number")
 		}
 	}
 	return o.gatherElements(one, o.intsInput(0), func(int) int { return 0 })
@@ -127,7 +127,7 @@ func (o *operator) foldRange() onnx.Tensor {
 func (o *operator) intInput(i int) int {
 	v := o.intsInput(i)
 	if len(v) != 1 {
-		o.failf("input %d is not one number", i)
+		o.failf("input %d must be a single integer", i)
 		return 0
 	}
 	return v[0]
@@ -144,7 +144,7 @@ func (o *operator) foldCast() onnx.Tensor {
 		limit := math.Ldexp(1, 31+32*flag(to == pb.TensorProto_INT64))
 		if slices.ContainsFunc(t.F32, func(v float32) bool { return !(math.Abs(float64(v)) < limit) }) ||
 			to == pb.TensorProto_INT32 && slices.ContainsFunc(t.I64, func(v int64) bool { return v != int64(int32(v)) }) {
-			o.failf("its constant does not fit the type %v", to)
+			o.failf("its constant input has a value outside the range of the type %v", to)
 		}
 		if v := t.F32; v != nil {
 			return onnx.Tensor{Shape: t.Shape, I64: fill(len(v), func(i int) int64 { return int64(v[i]) })}

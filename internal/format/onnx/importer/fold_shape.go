@@ -154,7 +154,7 @@ func (o *operator) foldConcat() onnx.Tensor {
 	for i := 1; i < len(o.node.GetInput()); i++ {
 		t := o.constant(i)
 		if o.err != nil || len(t.Shape) != len(out.Shape) || max(shapes.Size(t.Shape[:axis]), shapes.Size(out.Shape[:axis])) != 1 || shapes.Size(t.Shape[axis+1:]) != inner || (t.F32 == nil) != (out.F32 == nil) {
-			o.failf("concatenating constants of shapes %v and %v in this way is not supported", out.Shape, t.Shape)
+			o.failf("lockstep cannot concatenate constants of shapes %v and %v with these types along this axis", out.Shape, t.Shape)
 			return out
 		}
 		shape := slices.Clone(out.Shape)

@@ -67,7 +67,7 @@ func (o *operator) twoClasses() {
 			t.Shape = slices.Clone(t.Shape)
 			t.Shape[0], t.F32 = 2, append(make([]float32, len(t.F32)), t.F32...)
 		} else if !opposite(t) {
-			o.failf("its two class scores must be the negatives of each other")
+			o.failf("lockstep supports this two-class output only if the weights of one class are the negated weights of the other")
 			return
 		}
 		o.im.layers[x.layer].tensors[i] = secondOnly(t)

@@ -227,8 +227,12 @@ func (im *importer) end() error {
 			return im.fail(im.nodes[at], "%v", err)
 		}
 	}
-	if !ok || out.layer < 0 {
-		return im.fail(im.nodes[at], "no layer computes the output %q", im.output)
+	if !ok {
+		return im.fail(im.nodes[at], "the output %q cannot be imported, because it is a constant or another value that lockstep's layers "+
+			"do not return", im.output)
+	}
+	if out.layer < 0 {
+		return im.fail(im.nodes[at], "the output %q only repeats the graph's input, so there are no layers to import", im.output)
 	}
 	im.net.Output = out.layerShape
 	im.assemble(out.layer)
@@ -257,7 +261,8 @@ func (im *importer) add(title string, n nn.Node, tensors, sources []onnx.Tensor,
 	}
 	n.Path = ""
 	if out := shapes.Size(fitted.Out); out > maxRecord || out < 1 {
-		return variable{}, fmt.Errorf("the output of %s has shape %v, but a record must have 1 to %d values", n.Kind, fitted.Out, maxRecord)
+		return variable{}, fmt.Errorf("the output of the %s layer has shape %v per record, which is empty or exceeds the limit of %d values",
+			n.Kind, fitted.Out, maxRecord)
 	}
 	if err := fits(fitted, tensors); err != nil {
 		return variable{}, err
@@ -313,7 +318,7 @@ func fits(f nn.Fitted, tensors []onnx.Tensor) error {
 		delete(shapeOf, t.Name)
 	}
 	for name := range shapeOf {
-		return fmt.Errorf("it has no constant %s", name)
+		return fmt.Errorf("its %s tensor is missing", name)
 	}
 	return nil
 }

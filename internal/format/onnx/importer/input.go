@@ -15,7 +15,7 @@ import (
 
 // ErrDynamicShape means that a file does not fix the shape of its input, for example because it accepts images of any
 // size. The caller must pass the shape to Import.
-var ErrDynamicShape = errors.New("the file does not fix the shape of the input")
+var ErrDynamicShape = errors.New("the file leaves the size of some input axes open")
 
 // findInput finds the input of the network, and the shape and type of its records.
 func (im *importer) findInput(given []int) error {

@@ -98,7 +98,7 @@ func (o *operator) input(i int) variable {
 	case !ok:
 		o.failf("input %q is not the output of an earlier layer", o.node.GetInput()[i])
 	case f.column >= 0:
-		o.failf("input %q is one column of the tokens, which is only supported as the input of an embedding", o.node.GetInput()[i])
+		o.failf("input %q selects one column of the token IDs; lockstep supports that only directly before an embedding", o.node.GetInput()[i])
 	case o.unbatched:
 		f.value.Shape, f.merged = f.merged, nil
 	}

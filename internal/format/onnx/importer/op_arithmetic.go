@@ -199,7 +199,8 @@ func (o *operator) scale(x variable, trained bool, weight onnx.Tensor, bias ...o
 	for i, t := range tensors {
 		at, ok := channels(x.value.Shape, t.Shape)
 		if !ok || t.F32 == nil {
-			o.failf("its constant of shape %v does not match a single axis of the records, whose shape is %v", t.Shape, shape)
+			o.failf("lockstep cannot apply its constant of shape %v to records of shape %v; "+
+				"the constant must be floating-point, and hold one value, or one for each position of a single axis", t.Shape, shape)
 			return variable{}
 		}
 		if len(t.F32) > 1 {

@@ -155,8 +155,12 @@ func (o *operator) convTranspose() {
 	if o.err != nil {
 		return
 	}
-	if !slices.Equal(w.before, w.after) || groups < 1 {
-		o.failf("its padding before (%v) and after (%v) must be equal, and its group (%d) must be at least 1", w.before, w.after, groups)
+	if !slices.Equal(w.before, w.after) {
+		o.failf("its padding before (%v) and after (%v) must be equal", w.before, w.after)
+		return
+	}
+	if groups < 1 {
+		o.failf("its group is %d; expected at least 1", groups)
 		return
 	}
 	fields := map[string]any{"filters": int64(weight.Shape[1]) * int64(groups)}
@@ -258,7 +262,7 @@ func (o *operator) pad() {
 	}
 	rank := len(x.value.Shape) + 1
 	if o.err == nil && (value != 0 || len(pads) != 2*rank || pads[0] != 0 || pads[rank] != 0 || o.has(3)) {
-		o.failf("its pads are %v with the value %v; only zero padding of axes other than the batch axis is supported", pads, value)
+		o.failf("its pads %v with the value %v are not supported; lockstep pads only with zeros, and never pads the batch axis", pads, value)
 	}
 	if o.err != nil {
 		return

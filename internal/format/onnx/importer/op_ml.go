@@ -86,8 +86,11 @@ func (o *operator) linearClassifier() {
 	for _, name := range []string{"classlabels_ints", "classlabels_strings", "multi_class"} {
 		delete(o.attributes, name)
 	}
-	if o.reads(0) || len(bias.F32) == 1 {
-		o.failf("only its scores are supported, with one row of coefficients for each class")
+	switch {
+	case o.reads(0):
+		o.failf("the graph uses its predicted label, but lockstep supports only its scores")
+	case len(bias.F32) == 1:
+		o.failf("it has only one row of coefficients, but lockstep needs one row for each class")
 	}
 	after := o.string("post_transform", "NONE")
 	// The sigmoids of two opposite logits (-x, x) equal the softmax of (0, x).

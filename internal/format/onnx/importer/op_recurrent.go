@@ -33,8 +33,12 @@ func (o *operator) recurrent() {
 		directions = 2
 	}
 	all, final := o.reads(0), o.reads(1)
-	if o.reads(2) || all && final && directions == 2 {
-		o.failf("the network reads both its output sequence and its final state; only one of them can be used")
+	if o.reads(2) {
+		o.failf("the graph uses its final cell state, which is not supported")
+		return
+	}
+	if all && final && directions == 2 {
+		o.failf("the graph uses both its output sequence and its final state, but a bidirectional layer can return only one of them")
 		return
 	}
 	if !all {
@@ -104,7 +108,7 @@ func (o *operator) cell() (kind string, fields map[string]any) {
 	defer func() { o.allowDynamic = false }()
 	for i := 4; i < len(o.node.GetInput()); i++ {
 		if zeros := i == 5 || i == 6; o.has(i) && !(zeros && !slices.ContainsFunc(o.constant(i).F32, func(v float32) bool { return v != 0 })) {
-			o.failf("its input %d is not supported", i)
+			o.failf("its input %d is not supported; lockstep supports no sequence lengths, peepholes or nonzero initial states", i)
 		}
 	}
 	return kind, fields

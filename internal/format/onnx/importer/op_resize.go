@@ -24,7 +24,8 @@ func (o *operator) resize() {
 		}
 	}
 	if !same {
-		o.failf("it scales by %v (%s, %s, %s); only nearest-neighbor upsampling by the same integer factor in height and width is supported", scales, mode, place, rounding)
+		o.failf("resizing by %v (mode %s, coordinates %s, rounding %s) is not supported; "+
+			"lockstep supports only nearest-neighbor upsampling by the same integer factor in height and width", scales, mode, place, rounding)
 		return
 	}
 	o.emit("upsample", map[string]any{"factor": int64(factor)}, nil, x)

@@ -80,7 +80,7 @@ func (o *operator) reshape() {
 	switch {
 	case o.err != nil:
 	case o.im.dynamicBatch && !o.followsBatch(shape, out):
-		o.failf("its shape %v does not fit every batch size of %s", shape, o.im.formatShape(batch))
+		o.failf("its target shape %v works only for some batch sizes, but its input %s has a variable batch size", shape, o.im.formatShape(batch))
 	// Only axes of length 1 precede the batch axis, so the data is in batch-first order.
 	case shapes.Size(x.value.Shape[:x.batchAxis]) == 1:
 		o.setBatchShape(x, out)
@@ -89,7 +89,7 @@ func (o *operator) reshape() {
 		x.value.Shape = slices.Delete(out, x.batchAxis, x.batchAxis+1)
 		o.setOutput(x)
 	default:
-		o.failf("its shape %v merges the batch axis of %s with other axes, which is not supported", shape, o.im.formatShape(batch))
+		o.failf("reshaping to %v would merge the batch axis of its input %s with other axes, which is not supported", shape, o.im.formatShape(batch))
 	}
 }
 
@@ -306,7 +306,7 @@ func (o *operator) gather() {
 	case x.merged == nil && axis != x.batchAxis && axis >= 0 && axis <= len(x.value.Shape) && len(indices) == 1 && len(shape) == 0:
 		o.selectIndex(x, o.im.recordAxis(x, axis), indices[0])
 	default:
-		o.failf("only an embedding lookup or the selection of a single index is supported")
+		o.failf("lockstep supports this operator only as an embedding lookup, or to select a single index")
 	}
 }
 

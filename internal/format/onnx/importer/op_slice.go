@@ -110,7 +110,7 @@ func (o *operator) sequenceAt() {
 	p, ok := o.im.sequences[o.node.GetInput()[0]]
 	i := o.intInput(1)
 	if o.err == nil && (!ok || i < 0 || i >= len(p.sizes)) {
-		o.failf("piece %d does not exist among pieces of sizes %v", i, p.sizes)
+		o.failf("it reads element %d of a sequence, but the sequence has only the elements of sizes %v", i, p.sizes)
 	}
 	if o.err == nil {
 		o.setOutput(o.part(p, i))

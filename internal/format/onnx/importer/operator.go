@@ -145,7 +145,7 @@ func (o *operator) constant(i int) onnx.Tensor {
 	case t.Other != "":
 		o.failf("input %d is a constant of type %s, which is not supported", i, t.Other)
 	case o.im.dynamic[name] != nil && !o.allowDynamic:
-		o.failf("input %d depends on the batch size", i)
+		o.failf("input %d depends on the batch size, but it must be a fixed constant", i)
 	default:
 		return t
 	}
