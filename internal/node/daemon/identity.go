@@ -66,7 +66,8 @@ func otherKind(t join.Token) error {
 	if t.Worker {
 		command += " --user NAME"
 	}
-	return usererr.Usage(fmt.Errorf("%v is for a %s, not for a %s: ask an administrator for another (`%s`)", t, join.Kind(t.Worker), join.Kind(!t.Worker), command))
+	return usererr.Usage(fmt.Errorf("%v is for a %s, not for a %s: ask an administrator to create the right kind of token with `%s`",
+		t, join.Kind(t.Worker), join.Kind(!t.Worker), command))
 }
 
 // setUpIdentity sets up a worker that has a join token or has joined before. It obtains or loads the worker's
@@ -106,7 +107,8 @@ func (w *workerNode) setUpIdentity(ctx context.Context, flags *pflag.FlagSet, lo
 	}
 	r := w.identity.Record()
 	if flags.Changed("id") && !strings.HasPrefix(r.Name, join.WorkerName(conf.ID)) {
-		log.Warn("--id has no effect, because the worker has joined under another name; to rename it, delete the folder identity in --data-dir, and join with a token", zap.String("name", r.Name))
+		log.Warn("--id is ignored, because this worker has already joined under another name. "+
+			"To rename it, delete the subfolder \"identity\" of --data-dir, and join again with a token", zap.String("name", r.Name))
 	}
 	conf.ID, conf.Secure, conf.Coordinators = r.Name, w.identity.Security(conf.Secure), slices.Concat(unknown(r, given), r.Coordinators)
 	// Save changes to the list of coordinators, so that the worker finds the cluster again after a restart.
@@ -172,7 +174,8 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 	r.Retry = retrying(w.patience, func(err error) { log.Warn("cannot join yet; will keep trying", zap.Error(err)) })
 	joined, err := join.Join(ctx, r)
 	if err != nil && mayWait {
-		log.Warn("a different cluster now answers at this address, and this worker cannot join it; waiting for the original cluster to return, or to be restored from its backup", zap.Error(err))
+		log.Warn("cannot join, because the coordinator's address now belongs to a different cluster. "+
+			"This worker keeps waiting until its own cluster returns or is restored from a backup", zap.Error(err))
 		return nil
 	} else if err != nil {
 		return err
@@ -190,7 +193,8 @@ func LockWorker(dataDir string) (io.Closer, error) {
 	path := filepath.Join(dataDir, "lock")
 	lock, err := filelock.TryLock(path)
 	if errors.Is(err, filelock.ErrLocked) {
-		return nil, fmt.Errorf("a worker is running in %s (%s): stop it first, or give another --data-dir; each worker needs its own", dataDir, filelock.Holder(path, "its machine is not known"))
+		return nil, fmt.Errorf("a worker is running with the data directory %s (%s). "+
+			"Stop it first, or give another --data-dir, because workers cannot share one", dataDir, filelock.Holder(path, "its machine is not known"))
 	} else if err != nil {
 		return nil, fmt.Errorf("--data-dir %s: %w", dataDir, err)
 	}

@@ -168,7 +168,8 @@ func (w *workerNode) isWorker(as string, addressed bool) (bool, error) {
 			return false, nil
 		}
 		if known == nil && err == nil {
-			err = errors.New("this machine has not joined a cluster as a worker: give HOST:PORT and --token, which `lockstep token create` prints")
+			err = errors.New("this machine has not joined a cluster as a worker yet: run `lockstep join HOST:PORT --token TOKEN` " +
+				"with a token from `lockstep token create`")
 		}
 		return true, err
 	}

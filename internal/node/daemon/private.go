@@ -88,7 +88,8 @@ func (p *privacy) listenIfPrivate(log *zap.Logger, address string, security secu
 	byToken := p.byToken || !localuser.Supported()
 	switch {
 	case !secure.Loopback(address):
-		return nil, fmt.Errorf("--private keeps other machines out, but --listen %s is not a loopback address: leave out --private, or listen on 127.0.0.1", address)
+		return nil, fmt.Errorf("--private requires a loopback address, but --listen is %s: "+
+			"remove --private, or listen on 127.0.0.1", address)
 	case byToken && p.group != "":
 		return nil, errors.New("--private-group needs an operating system that can identify the user behind a local connection, such as Linux; share the cluster with `lockstep up --listen` instead")
 	case byToken && security.Enabled():
@@ -105,7 +106,7 @@ func (p *privacy) listenIfPrivate(log *zap.Logger, address string, security secu
 	}
 	private, err := localuser.ByToken(l)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot write the token that keeps other users out: %w", err), l.Close())
+		return nil, errors.Join(fmt.Errorf("cannot write the access token for --private: %w", err), l.Close())
 	}
 	log.Info("serving only this user; your commands find its token by themselves, and `lockstep ui -c ADDRESS` opens a coordinator's web UI")
 	return private, nil

@@ -110,8 +110,11 @@ func (c Config) Validate() error {
 	if c.Coordinators < 1 || c.Coordinators%2 == 0 {
 		errs = append(errs, fmt.Errorf("the number of coordinators must be odd, such as 1 or 3, but it is %d", c.Coordinators))
 	}
-	if c.Workers < 0 || c.Workers >= workerPort || c.Coordinators >= workerPort {
-		errs = append(errs, fmt.Errorf("cannot run %d coordinators and %d workers on one machine: each number must be below %d, and not negative", c.Coordinators, c.Workers, workerPort))
+	if c.Coordinators >= workerPort {
+		errs = append(errs, fmt.Errorf("cannot run %d coordinators on one machine; expected at most %d", c.Coordinators, workerPort-1))
+	}
+	if c.Workers < 0 || c.Workers >= workerPort {
+		errs = append(errs, fmt.Errorf("cannot run %d workers on one machine; expected 0 to %d", c.Workers, workerPort-1))
 	}
 	if c.Threads < 0 {
 		errs = append(errs, fmt.Errorf("the number of threads must not be negative, but it is %d", c.Threads))

@@ -25,7 +25,8 @@ func (s *Service) chooseDir(ctx context.Context) (err error) {
 	case s.system && (dir == "" || dir == usual):
 		dir, err = usual, s.adopt(ctx, usual)
 	case s.system && !isEmpty(dir) && !hasData(dir) && s.loaded[flag] == nil:
-		err = usererr.Usage(fmt.Errorf("--%s %s already contains other files, and the service would make the user %s its owner: give an empty directory", flag, dir, account))
+		err = usererr.Usage(fmt.Errorf("--%s %s already contains other files: give an empty directory, "+
+			"because the service changes its owner to the user %s", flag, dir, account))
 	case dir == "" && s.kind == Worker && s.value("token") == "":
 		dir = s.home.Joined()
 	case !s.system:
@@ -95,8 +96,9 @@ func exists(path string) bool {
 // replaced by a symbolic link, so that the user's commands still find the data and do not start a second cluster.
 func (s *Service) adopt(ctx context.Context, dir string) error {
 	if s.kind == Up && !hasData(dir) && s.is(ctx, "enabled", "lockstep-coordinator") {
-		return usererr.Usage(fmt.Errorf("this machine has a cluster already, the service lockstep-coordinator, whose settings are in %s; "+
-			"for a new cluster, first run `systemctl disable --now lockstep-coordinator`, which keeps its data", s.path("etc/lockstep/coordinator.yaml")))
+		return usererr.Usage(fmt.Errorf("this machine already has a cluster: the service lockstep-coordinator, configured in %s. "+
+			"To start a new cluster, first run `systemctl disable --now lockstep-coordinator`. The old data are kept",
+			s.path("etc/lockstep/coordinator.yaml")))
 	}
 	if err := mkdirPublic(filepath.Dir(dir)); err != nil {
 		return err
@@ -122,7 +124,8 @@ func (s *Service) adopt(ctx context.Context, dir string) error {
 		case hasData(dir):
 			fmt.Fprintf(s.out, "the service uses %s; %s stays as it is\n", dir, old)
 		case target != "":
-			return usererr.Usage(fmt.Errorf("%s is a link to %s: name that directory with --%s, or remove the link to start afresh", old, target, flag))
+			return usererr.Usage(fmt.Errorf("cannot move the existing data to the service, because %s is a symbolic link to %s. "+
+				"Pass that directory with --%s, or remove the link to start without the data", old, target, flag))
 		default:
 			if err := s.move(ctx, old, dir); err != nil {
 				return err

@@ -118,7 +118,8 @@ func noSystemd(system string, kind Kind) error {
 	if kind == Worker {
 		how = "`lockstep join`, after you have joined once without --service"
 	}
-	return fmt.Errorf("--service needs systemd, which does not run here\n  have %s start %s; see \"Without systemd\" in docs/clusters/standing-cluster.md", manager, how)
+	return fmt.Errorf("--service needs systemd, which is not running on this machine\n"+
+		"  instead, use %s to start %s; see \"Without systemd\" in docs/clusters/standing-cluster.md", manager, how)
 }
 
 func open(cmd *cobra.Command, kind Kind, h host) (*Service, error) {

@@ -165,7 +165,7 @@ func TestRootsServiceTakesOverTheCluster(t *testing.T) {
 	old, usual := filepath.Join(h.home.Dir, "cluster"), h.path("var/lib/lockstep/cluster")
 	put(t, filepath.Join(old, "c1", "raft.db"), "jobs")
 	h.answers["is-enabled lockstep-coordinator"] = "enabled"
-	if _, err := h.install(Up); err == nil || !strings.Contains(err.Error(), "has a cluster already") {
+	if _, err := h.install(Up); err == nil || !strings.Contains(err.Error(), "already has a cluster") {
 		t.Error(err)
 	}
 	delete(h.answers, "is-enabled lockstep-coordinator")
@@ -254,7 +254,7 @@ func TestLinkedClusterIsNotReplacedByANewOne(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(h.home.Dir, 0o700), os.Symlink(disk, filepath.Join(h.home.Dir, "cluster"))); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.install(Up); err == nil || !strings.Contains(err.Error(), "is a link to "+disk) {
+	if _, err := h.install(Up); err == nil || !strings.Contains(err.Error(), "link to "+disk) {
 		t.Error(err)
 	}
 	h.mustInstall(Up, "--dir", disk)
