@@ -104,7 +104,7 @@ func TestInitWritesTheJobOfAnomalies(t *testing.T) {
 	}
 	for want, args := range map[string][]string{
 		"--anomalies trains without a target":                {"My Houses.csv", "--target", "price"},
-		"--anomalies scores each row":                        {"My Houses.csv", "--horizon", "3"},
+		"--anomalies cannot be combined":                     {"My Houses.csv", "--horizon", "3"},
 		"--anomalies needs a table":                          {"jobs"},
 		"data.refit: is not supported for anomaly detection": {"My Houses.csv", "--set", "data.refit=true", "--set", "data.test={fraction: 0.2}"},
 	} {

@@ -121,7 +121,7 @@ func TestModelsOfTheWrongKind(t *testing.T) {
 		{"photos --model bert", "name a model for images"},
 		{"photos --model base", "name a model for images"},
 		{"text-label.csv --target label --model bert --text-encoder bert", "keep only --model"},
-		{"text-label.csv --target label --model bert --horizon 2", "remove the flags"},
+		{"text-label.csv --target label --model bert --horizon 2", "flags for forecasts"},
 		{"text-label.csv --target label --model bert --set model.mode=all", "--set model.mode=all"},
 		{"text-label.csv --target label --model tiny/bert", "hf://owner/name"},
 	}

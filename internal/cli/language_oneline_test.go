@@ -45,7 +45,7 @@ func TestOneLineChatJob(t *testing.T) {
 		"qa.csv --model base --prompt-column question": "use --answer-column",
 		"qa.csv --answer-column reply":                 "--model",
 		"qa.csv --model base --target reply":           "instead of predicting a target",
-		"qa.csv --model base --horizon 2":              "remove the flags",
+		"qa.csv --model base --horizon 2":              "flags for forecasts",
 		"base --model base":                            "base/config.json",
 		"qa.csv --model smollm":                        "expected hf://",
 	} {

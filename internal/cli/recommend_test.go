@@ -197,7 +197,7 @@ func TestRecommendations(t *testing.T) {
 		"export m.safetensors --onnx m.onnx":                                              "is a recommender",
 		"init purchases.csv --user customer --item item":                                  "refit: true",
 		"validate purchases.csv --user customer":                                          "need both --user and --item",
-		"validate purchases.csv --user customer --item item --target item":                "remove --target",
+		"validate purchases.csv --user customer --item item --target item":                "cannot be combined with --target",
 		"validate more.csv --user customer --item item --set start.weights=m.safetensors": "remove start.weights, and train from scratch",
 	} {
 		if out, err := typed(t, strings.Fields(args)...); !strings.Contains(fmt.Sprint(out, err), want) {

@@ -21,8 +21,11 @@ func IsBenchmark(j *cluster.Job) bool { return slices.Contains(j.Settings, bench
 // shorten turns a job into a benchmark that runs only its first steps and has only the training split. The data section
 // is not changed, so the benchmark uses the same records, encoding and cache as the full job.
 func shorten(j *prepare.Job, b *pb.Benchmark) (*prepare.Job, error) {
-	if b.Steps < 1 || j.Spec.FeedSteps > 0 {
-		return nil, errors.New("a benchmark must run at least one step, and cannot run a job that receives its batches from a loader (the field feed)")
+	if b.Steps < 1 {
+		return nil, errors.New("a benchmark must run at least one step")
+	}
+	if j.Spec.FeedSteps > 0 {
+		return nil, errors.New("cannot benchmark a job that gets its batches from a Python data loader (the job field feed)")
 	}
 
 	all, _ := j.Length()

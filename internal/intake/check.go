@@ -151,7 +151,8 @@ func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err er
 	}
 	if !reader.Scope.Sent() && lacksFiles(ctx, reader, r.Job) {
 		if r.Job.DataRoot == "" {
-			err = fmt.Errorf("%w\nthe request has neither data_root nor upload; set data_root to the directory of the files on the cluster's machines, or upload them", err)
+			err = fmt.Errorf("%w\nthe request does not say where the data files are. "+
+				"Upload them, or set data_root to their directory on the cluster's machines", err)
 		}
 		err = Missing(err)
 	}
@@ -183,7 +184,8 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	}
 	root := cmp.Or(r.DataRoot, "/")
 	if spec.FeedSteps > 0 && !r.Feeds && !r.ValidateOnly {
-		return nil, errors.New("feed: the batches of this job come from a loader; run the script that calls lockstep.torch.fit, or use lockstep.torch.save to write a job together with its data")
+		return nil, errors.New("cannot run this job on its own, because it gets its batches from a Python data loader (the job field feed). " +
+			"Run the script that calls lockstep.torch.fit, or save the job together with its data with lockstep.torch.save")
 	}
 	if !pathscope.IsAbs(root) {
 		return nil, fmt.Errorf("data_root %q must be an absolute path, because coordinators and workers run in other directories", root)
@@ -268,7 +270,7 @@ func sameFiles(ctx context.Context, spec *job.Spec, root string, want map[string
 		if digest, ok := have[file]; !ok {
 			err = errors.Join(err, fmt.Errorf("%s is not available on the cluster", file))
 		} else if digest != want[file] {
-			err = errors.Join(err, fmt.Errorf("%s differs from the cluster's copy at the same path", file))
+			err = errors.Join(err, fmt.Errorf("%s has different content on the cluster than on the machine that submitted the job", file))
 		}
 	}
 	return err

@@ -80,7 +80,8 @@ func (u *uploaded) findSplits(ctx context.Context) error {
 		return cmp.Or(err, errors.New("the upload has no files"))
 	case u.Path != "":
 	case u.Test != "":
-		return errors.New("the training data would include the test data; set the field path to the training data alone")
+		return errors.New("the request sets test but not path, so the whole upload would be used for training, including the test data. " +
+			"Set path to the training file or folder")
 	case len(top) == 1:
 		u.Path = top[0].Name()
 	default:

@@ -74,7 +74,7 @@ func TestDescribeRefusesMistakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, r := range map[string]*pb.DescribeUploadRequest{
-		"the field path":         {Test: "b.csv"},
+		"sets test but not path": {Test: "b.csv"},
 		"c.csv: ":                {Path: "c.csv"},
 		"../outside: ":           {Path: "../outside"},
 		"both --user and --item": {User: "a"},

@@ -111,7 +111,7 @@ func locate(ctx context.Context, records *dataset.Stream, found *model.Examinati
 	case len(wanted) == 0:
 		return nil
 	case err == nil:
-		return errors.New("the data files have fewer records than when the job was submitted")
+		return errors.New("cannot look up the records, because the data files have become shorter since the job was submitted")
 	}
 	return err
 }

@@ -45,7 +45,7 @@ func TestLocateCompletesEveryCase(t *testing.T) {
 		t.Errorf("the cases are %.40q, want %.40q", got, want)
 	}
 
-	if _, err := locate(`{"worst": [{"record": 0}], "examples": [{"record": 4}]}`); err == nil || !strings.Contains(err.Error(), "fewer records") {
+	if _, err := locate(`{"worst": [{"record": 0}], "examples": [{"record": 4}]}`); err == nil || !strings.Contains(err.Error(), "have become shorter") {
 		t.Errorf("a record beyond the end of the file gives the error %v", err)
 	}
 }

@@ -97,7 +97,8 @@ func (d *Dataset) serves(spec *job.Spec, weights map[string]string, sent bool) e
 	if spec.Start.Weights != "" {
 		first = "start.weights"
 	}
-	return Missing(spec.Explain(nn.Error{Path: first, Msg: weights[first] + " must be uploaded with the job, because the job uses a dataset that is stored on the cluster (data.name)"}))
+	return Missing(spec.Explain(nn.Error{Path: first, Msg: weights[first] + " was not uploaded. " +
+		"A job that uses a dataset stored on the cluster (data.name) must upload its model files"}))
 }
 
 // filesWithin returns an error if a job names files that its dataset does not have.

@@ -123,10 +123,12 @@ func pinCommits(spec *job.Spec, u *pb.Upload) (*job.Spec, error) {
 		switch have := commits[ref.Repo]; {
 		case err != nil:
 		case len(have) == 0 || ref.Pinned() && !slices.Contains(have, ref.Revision):
-			err = fmt.Errorf("the upload lacks %s, and a cluster does not download models; upload its files as hf://%s@COMMIT/config.json and so on", ref, ref.Repo)
+			err = fmt.Errorf("the model %s is not in the upload, and the cluster does not download models. "+
+				"Upload each of the model's files under a name such as hf://%s@COMMIT/config.json", ref, ref.Repo)
 		case ref.Pinned():
 		case len(have) > 1:
-			err = fmt.Errorf("the upload has the commits %s of %s; choose one of them, as in hf://%[2]s@COMMIT", strings.Join(have, " and "), ref.Repo)
+			err = fmt.Errorf("the upload has several revisions (%s) of the model %s; "+
+				"choose one in the job, as in hf://%[2]s@COMMIT", strings.Join(have, " and "), ref.Repo)
 		default:
 			settings = append(settings, job.Setting{Path: field, Value: hub.Ref{Repo: ref.Repo, Revision: have[0]}.String()})
 		}

@@ -44,7 +44,7 @@ func TestPinCommits(t *testing.T) {
 		want   string // in the job or the error
 	}{
 		{"hf://o/m", one, a}, {"[pretrained: hf://o/m@v2]", one, a}, {"{auto: {text_encoder: hf://o/m}}", one, a}, {b, two, b},
-		{"hf://o/m", two, "choose one of them"}, {b, one, "the upload lacks"}, {"hf://o/other", one, "the upload lacks"},
+		{"hf://o/m", two, "several revisions"}, {b, one, "is not in the upload"}, {"hf://o/other", one, "is not in the upload"},
 	} {
 		spec, err := job.Decode("job.yaml", []byte("name: t\ndata: {format: csv, train: t.csv, target: y}\nmodel: "+c.model), nil)
 		if err != nil {

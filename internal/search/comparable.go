@@ -32,14 +32,14 @@ func (s *Search) Check(task Task) (warnings []string, err error) {
 			return nil, fmt.Errorf("search.fields: %s changes the loss function, so the losses of the trials are not comparable; "+
 				"set search.metric to one of the job's metrics, such as rmse or accuracy", f.Path)
 		case task.Contrastive && names[0] == "global_batch":
-			return nil, fmt.Errorf("search.fields: %s is also the number of candidates among which the contrastive loss and its metrics find the "+
-				"match, so the smallest batch would always win; remove it from the search, and use the largest batch that fits in memory", f.Path)
+			return nil, fmt.Errorf("search.fields: %s cannot be searched with a contrastive loss: the smallest batch would always win, "+
+				"because it has the fewest wrong candidates. Remove it from the search, and use the largest batch that fits in memory", f.Path)
 		case task.BatchLoss && names[0] == "global_batch" && s.Metric == "loss":
-			return nil, fmt.Errorf("search.fields: %s changes the loss, which is computed over the whole batch, "+
-				"so the losses of the trials are not comparable; remove it from the search", f.Path)
+			return nil, fmt.Errorf("search.fields: %s cannot be searched, because this loss is computed over the whole batch, "+
+				"and is not comparable between batch sizes. Remove it from the search", f.Path)
 		case task.Format == "language" && names[0] == "data" && containsAny(names, "length"):
-			return nil, fmt.Errorf("search.fields: %s decides which tokens and records are scored, so the trials are not comparable; "+
-				"remove it from the search, and use a length that is enough for the texts", f.Path)
+			return nil, fmt.Errorf("search.fields: %s cannot be searched, because trials with different lengths are scored on different "+
+				"tokens and records. Remove it from the search, and set a length that fits your texts", f.Path)
 		case f.changesEvaluation(names, task):
 			warnings = append(warnings, fmt.Sprintf("search.fields: %s changes what the trials are evaluated on, so their %s may not be comparable", f.Path, s.Metric))
 		}

@@ -123,7 +123,8 @@ func (j *Job) Check(s *Search) (warnings []string, err error) {
 	}
 	if trial.Scale != nil && slices.Contains(trial.Scale.Adjust, "optimizer") &&
 		slices.ContainsFunc(s.Fields, func(f Field) bool { return strings.HasPrefix(shortname.Expand(f.Path), "optimizer") }) {
-		return nil, errors.New("the search varies the optimizer, but the scaling plan may replace it; remove optimizer from scale.adjust, or search without scale")
+		return nil, errors.New("cannot search optimizer settings while scale.adjust allows lockstep to replace the optimizer; " +
+			"remove optimizer from scale.adjust, or remove scale")
 	}
 	return append(warnings, j.muonWarnings(trial)...), nil
 }

@@ -225,7 +225,7 @@ func TestRefitOfATable(t *testing.T) {
 		t.Error(err)
 	}
 	_, err := lockstep.Train(t.Context(), lockstep.Job{Text: loansJob, DataRoot: dir, Set: []string{"data.refit=true", "schedule=plateau"}}, file, lockstep.Options{Workers: 1})
-	if err == nil || !strings.Contains(err.Error(), "use another schedule") {
+	if err == nil || !strings.Contains(err.Error(), "plateau schedule") {
 		t.Errorf("with the plateau schedule: %v", err)
 	}
 }

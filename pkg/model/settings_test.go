@@ -91,7 +91,7 @@ func TestOtherSettingsOfAFolderAreNamed(t *testing.T) {
 		want     string
 	}{
 		{sentenceModel, "config.json", object{"new_trick": false, "unset": nil}, "config.json sets new_trick, which"},
-		{sentenceModel, "config.json", object{"architectures": []string{"BertForQuestionAnswering"}}, "BertForQuestionAnswering, whose head"},
+		{sentenceModel, "config.json", object{"architectures": []string{"BertForQuestionAnswering"}}, "BertForQuestionAnswering, and lockstep does not implement the head"},
 		{sentenceModel, "sentence_bert_config.json", object{"modality_config": object{"message": object{"method": "forward"}}}, "sets modality_config.message, which"},
 		{sentenceModel, "1_Pooling/config.json", object{"weights": 2}, "1_Pooling/config.json sets weights, which"},
 		{sentenceModel, "tokenizer_config.json", object{"split_special_tokens": true, "add_prefix_space": true, "mask_token": "[MASK]", "sep_token": "[SEP]"},
@@ -129,7 +129,7 @@ func TestFoldersThatWouldRunOtherwiseAreRefused(t *testing.T) {
 		{letterModel(t, "llama"), "config.json", object{"is_causal": false}, "is_causal: false is not implemented"},
 		{sentenceModel(t), "config.json", object{"is_causal": true}, "is_causal: true is not implemented"},
 		{sentenceModel(t), sentenceConfig, object{"default_prompt_name": "other"}, "prompts has no entry"},
-		{crossEncoder, sentenceConfig, object{"default_prompt_name": "query"}, `set default_prompt_name to null, and write "w9 " before`},
+		{crossEncoder, sentenceConfig, object{"default_prompt_name": "query"}, `default_prompt_name to null in the copy. Then put "w9 " before`},
 	} {
 		hubtest.Edit(t, c.dir, c.file, c.settings)
 		if _, err := model.OpenPretrained(t.Context(), prepare.Use{Model: c.dir}, model.Options{}); err == nil || !strings.Contains(err.Error(), c.want) {

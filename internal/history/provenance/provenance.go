@@ -103,8 +103,10 @@ func Job(r job.Reader, p *model.Provenance, from Sources) (*job.Spec, error) {
 		open = slices.Delete(open, i, i+1)
 	}
 	if spec.Data.Format == "arrays" && from.Base == "" && slices.Contains(open, "start.weights") {
-		return nil, errors.New("the job started from a local model (start.weights): name that file with --base. " +
-			"If lockstep.torch.fit trained the model, neither that file nor the data were kept: run the script again with the same seed and compare the hashes, or train a job that lockstep.torch.save has written")
+		return nil, errors.New("the model was trained from a local model file (start.weights); give the path of that file with --base. " +
+			"If you trained with lockstep.torch.fit, that file and the data were not kept. " +
+			"In that case, run the script again with the same seed and compare the hashes, " +
+			"or train a job written by lockstep.torch.save")
 	}
 	if settings, err = from.addStarts(settings, open); err != nil {
 		return nil, err
@@ -123,9 +125,10 @@ func (s Sources) addStarts(settings []job.Setting, open []string) ([]job.Setting
 	for _, field := range open {
 		switch entry, isBase := strings.CutSuffix(field, ".base"); {
 		case field == "start.vocabulary":
-			return nil, fmt.Errorf("the job started from a vocabulary: name its file with --set %s=PATH", field)
+			return nil, fmt.Errorf("the model was trained with a local vocabulary file; give the path of that file with --set %s=PATH", field)
 		case isBase && slices.Contains(open, entry+".model"):
-			return nil, fmt.Errorf("the job started from a local adapter of a local model: name the adapter with --base, and the model with --set %s=PATH", field)
+			return nil, fmt.Errorf("the model was trained from a local adapter and its local base model. "+
+				"Give the adapter's path with --base, and the base model's path with --set %s=PATH", field)
 		case field != "start.weights" && !strings.HasSuffix(field, ".model") && !isBase:
 			// This is a data file, which Locate finds by its content.
 		case adapted >= 0 && strings.HasPrefix(field, "data.tokenizers") && (s.Base == "" || !hub.HasVocabulary(os.DirFS(base))):
@@ -133,7 +136,7 @@ func (s Sources) addStarts(settings []job.Setting, open []string) ([]job.Setting
 			// model.
 			settings = append(settings, job.Setting{Path: field, Value: settings[adapted].Value})
 		case s.Base == "":
-			return nil, fmt.Errorf("the job started from a local model (%s): name it with --base", field)
+			return nil, fmt.Errorf("the model was trained from another, local model (%s); give the path of that model with --base", field)
 		default:
 			settings = append(settings, job.Setting{Path: field, Value: base})
 		}

@@ -82,7 +82,7 @@ func TestAdapterAndItsBaseAreFound(t *testing.T) {
 		from := Sources{Root: root, Base: base}
 		if name == adapter {
 			_, err := Job(job.Reader{}, p, from)
-			_, advice, found := strings.Cut(fmt.Sprint(err), "name the adapter with --base, and the model with --set ")
+			_, advice, found := strings.Cut(fmt.Sprint(err), "with --base, and the base model's path with --set ")
 			if !found {
 				t.Fatal(err)
 			}

@@ -80,29 +80,30 @@ func sameSteps(old, next *prepare.Job, at checkpoint.Cursor, custom []nn.RecipeK
 	steps, _ := next.Length()
 	switch recipe := old.Spec.Net.Recipe.Kind; {
 	case old.Plan.WholeBatch() != next.Plan.WholeBatch():
-		return errors.New("workers.records changes the statistics of batch_norm")
+		return errors.New("with the new workers.records, batch_norm would have computed different statistics in the finished steps")
 	case len(changed) == 0:
 		return nil
 	case slices.ContainsFunc(custom, func(k nn.RecipeKind) bool { return k.Name == recipe }):
-		return fmt.Errorf("the recipe %s may depend on %s", recipe, changed[0])
+		return fmt.Errorf("the job uses custom training code (%s), so changing %s may affect the finished steps", recipe, changed[0])
 	case at.Epoch >= oldEpochs || at.Step > min(perEpoch, oldSteps-at.Epoch*perEpoch):
 		// The checkpoint is past the regular epochs. A refit on all data counts as an extension of the last epoch.
 		return errors.New("the interrupted training has already finished all of its epochs")
 	case done > steps || done == steps && at.Step == 0 && next.Refit != nil:
 		return fmt.Errorf("the interrupted training has done %d steps, but the job now ends after %d", done, steps)
 	case done == oldSteps && steps != done && old.Plan.LocalSteps() > 0:
-		return errors.New("the last round of local steps was shortened to fit the old length of the job")
+		return errors.New("the job has a new length, but its workers already synchronized early for the old last step (local_steps)")
 	case patience(next.Spec) < patience(old.Spec):
 		return errors.New("with the lower patience, early stopping might already have ended the training")
 	case slices.Contains(changed, "schedule") && (old.Spec.Net.Schedule.Kind == "plateau" || next.Spec.Net.Schedule.Kind == "plateau"):
-		return errors.New("a plateau schedule depends on the finished epochs, so it cannot be changed midway")
+		return errors.New("the schedule cannot be changed during a training if the old or the new one is a plateau schedule")
 	case (steps != oldSteps || slices.Contains(changed, "schedule")) && (schedulesMore(old.Spec.Net) || schedulesMore(next.Spec.Net)):
-		return errors.New("the change may alter the momentum, or a parameter group's schedule, in steps that are already finished")
+		return errors.New("the new length or schedule may change the momentum, " +
+			"or a parameter group's learning rate, in steps that are already finished")
 	}
 	// A schedule may depend on the length of the job, so check that every finished step keeps its learning rate.
 	for update := range done {
 		if old.Plan.RateFactor(update) != next.Plan.RateFactor(update) {
-			return fmt.Errorf("the schedule now gives step %d a different learning rate, but %d steps are already done", update+1, done)
+			return fmt.Errorf("step %d would now have a different learning rate, and it is among the %d steps that are already done", update+1, done)
 		}
 	}
 	return nil

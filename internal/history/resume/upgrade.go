@@ -204,7 +204,8 @@ func (s Store) continueInVersion(ctx context.Context, n *Successor, t *Training)
 		err = n.takeOver(ctx, t, func() error { return nil })
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: the interrupted training was started with another value of the job field version: %w\n  restore that value, or add --fresh to start from the beginning", t.dir, err), t.lock.Close())
+		return nil, errors.Join(fmt.Errorf("%s: cannot continue the interrupted training, because the job's \"version\" field has changed: %w\n"+
+			"  restore the old value, or add --fresh to start from the beginning", t.dir, err), t.lock.Close())
 	}
 
 	s.Say("the job's version has changed, but that does not affect the finished steps")

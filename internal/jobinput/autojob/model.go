@@ -43,15 +43,15 @@ func (c *Command) Finetunes() bool {
 func (a *Flags) checkModel() error {
 	switch {
 	case a.Prompt+a.Answer != "":
-		return errors.New("--prompt-column and --answer-column are for a language model, which writes answers instead of predicting a target; " +
-			"remove either these flags or --target")
+		return errors.New("--prompt-column and --answer-column cannot be used when there is a target to predict. " +
+			"Remove them, or remove --target to fine-tune a language model")
 	case a.Model == "":
 	case a.ContinuesModel() && a.TextEncoder+a.ImageEncoder != "":
 		return fmt.Errorf("%s has its own encoders; remove --text-encoder and --image-encoder", a.Model)
 	case !a.ContinuesModel() && !a.HasOnly(Flags{Target: a.Target, Test: a.Test, Group: a.Group, SplitTime: a.SplitTime, Quantiles: a.Quantiles,
 		TextEncoder: a.TextEncoder, ImageEncoder: a.ImageEncoder}):
-		return errors.New("--model fine-tunes a text or image model, so it cannot be used for other tasks; remove the flags for forecasts, " +
-			"recommendations and anomalies")
+		return errors.New("a pretrained --model cannot be combined with the flags for forecasts, recommendations or anomalies, " +
+			"because it fine-tunes a text or image model. Remove --model or those flags")
 	}
 	return nil
 }

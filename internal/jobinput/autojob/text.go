@@ -66,8 +66,8 @@ func (c *Command) checkAnomalies() error {
 	case c.Target != "":
 		return Error{"--anomalies trains without a target", "remove --target, and use " + remedy.Column(c.Target, "ignore") + " to leave that column out"}
 	case !c.HasOnly(Flags{Anomalies: true, Test: c.Test, Group: c.Group, SplitTime: c.SplitTime}):
-		return errors.New("--anomalies scores each row of a table by itself, and cannot be combined with other tasks; remove the flags for forecasts, " +
-			"quantiles, recommendations and encoders")
+		return errors.New("--anomalies cannot be combined with the flags for forecasts, quantiles, recommendations or encoders. " +
+			"Remove --anomalies or those flags")
 	}
 	return nil
 }
@@ -79,8 +79,8 @@ func (a *Flags) checkRecommender() error {
 	case a.User == "" || a.Item == "":
 		return errors.New("recommendations need both --user and --item; name the two columns")
 	case a.Target+a.By+a.Known+a.Period+a.Combine+a.Gaps+a.Group+a.SplitTime != "" || a.Horizon != 0 || len(a.Quantiles) > 0:
-		return errors.New("--user and --item train a recommender, which holds out the last items of each user; remove --target, --quantiles, " +
-			"--split-group, --split-time and all forecasting flags except --time")
+		return errors.New("--user and --item cannot be combined with --target, --quantiles, --split-group, --split-time " +
+			"or forecasting flags other than --time. Remove those flags; a recommender is tested on each user's last items")
 	}
 	return nil
 }
@@ -150,7 +150,8 @@ func (c *Command) languageJob() ([]byte, error) {
 	case c.Model == "":
 		return nil, errors.New("--prompt-column and --answer-column need a language model; name it with --model hf://owner/name")
 	case !c.HasOnly(Flags{Test: c.Test}):
-		return nil, errors.New("without --target, --model fine-tunes a language model; remove the flags for forecasts, quantiles, recommendations, anomalies, splits and encoders")
+		return nil, errors.New("--model without --target fine-tunes a language model, which does not accept the flags for forecasts, " +
+			"quantiles, recommendations, anomalies, splits or encoders. Remove those flags")
 	}
 	text := []byte(nil)
 	field := func(key string, value any, given bool) { text = AppendField(text, key, value, given) }

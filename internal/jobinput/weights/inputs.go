@@ -145,7 +145,8 @@ func resizesOf(plan *nn.Plan, now, then *shard.Manifest) (resizes map[string]res
 }
 
 func cannotGrow(n nn.GraphNode) error {
-	return fmt.Errorf("layer %s (%s) cannot be extended with new input features; remove start.grow, or train a new model", n.Name, n.Kind)
+	return fmt.Errorf("cannot add input features to the trained model, because its layer %s (%s) cannot be resized; "+
+		"remove start.grow, or train a new model", n.Name, n.Kind)
 }
 
 // joined returns the layout of a concatenation of vectors, which records where each of its entries was in the old

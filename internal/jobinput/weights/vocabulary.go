@@ -75,7 +75,8 @@ func parseVocabulary(text string, isJSON bool) ([]string, error) {
 	tokens, seen := make([]string, len(rows)), make([]bool, len(rows))
 	for token, row := range rows {
 		if row < 0 || row >= len(rows) || seen[row] {
-			return nil, fmt.Errorf("the file's %d tokens must have the row numbers 0 to %d, each once", len(rows), len(rows)-1)
+			return nil, fmt.Errorf("the vocabulary has a repeated or out-of-range row number; "+
+				"its %d tokens must be numbered from 0 to %d", len(rows), len(rows)-1)
 		}
 		tokens[row], seen[row] = token, true
 	}

@@ -44,7 +44,7 @@ func TestBalancedClassWeights(t *testing.T) {
 
 	for want, c := range map[string][2]string{
 		"expected balanced, or a list": {"kind", "model: [dense]\nloss: {cross_entropy: {class_weights: balance}}"},
-		"balanced class weights need a single target": {"[kind, size]", "model: [{dense: {name: a}}, {dense: {name: b}}]\n" +
+		"only if the job has one target": {"[kind, size]", "model: [{dense: {name: a}}, {dense: {name: b}}]\n" +
 			"outputs: [{from: a, target: kind, loss: {cross_entropy: {class_weights: balanced}}}, {from: b, target: size, loss: cross_entropy}]"},
 	} {
 		if _, err := resolve(c[0], c[1]); err == nil || !strings.Contains(err.Error(), want) {

@@ -73,7 +73,8 @@ func (j *folderCheck) checkPublished() {
 		_, task, _ := strings.Cut(fmt.Sprint(class), "For")
 		if !slices.Contains([]string{"", "MaskedLM", "PreTraining", "MaskedImageModeling", "CausalLM", "ConditionalGeneration",
 			"SequenceClassification", "TokenClassification", "ImageClassification"}, task) {
-			j.warn(p.Path, "%s is a %s, whose head lockstep does not implement, so you get the output of its backbone instead", p.Model, class)
+			j.warn(p.Path, "%s is a %s, and lockstep does not implement the head of that class. "+
+				"You get the backbone's output instead of the head's predictions", p.Model, class)
 		}
 	}
 }

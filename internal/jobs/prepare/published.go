@@ -62,7 +62,7 @@ func (u Use) prepare(ctx context.Context) (*Job, error) {
 		return nil, err
 	}
 	if len(spec.Pretrained) == 0 {
-		return nil, fmt.Errorf("the overrides replace the model %s; set only its fields, such as model.pooling", u.Model)
+		return nil, fmt.Errorf("an override cannot replace the model %s here; override only its options, such as model.pooling", u.Model)
 	}
 	if spec, err = Pin(ctx, spec, "", u.Downloads); err != nil {
 		return nil, err

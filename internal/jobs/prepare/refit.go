@@ -13,8 +13,8 @@ func (j *Job) addRefit() error {
 		return nil
 	}
 	if !draft.CanRefit(spec.Net) {
-		return spec.Explain(nn.Error{Path: "data.refit", Msg: "trains on all records, which leaves no held-out records for the plateau schedule to " +
-			"monitor; use another schedule, or remove data.refit"})
+		return spec.Explain(nn.Error{Path: "data.refit", Msg: "cannot be combined with the plateau schedule, which needs held-out records, " +
+			"because a refit trains on all records. Use another schedule, or remove data.refit"})
 	}
 	sampler, err := trainingSampler(spec, all)
 	j.Refit = &Split{all, sampler}

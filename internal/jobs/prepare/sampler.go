@@ -84,7 +84,8 @@ func (j *Job) checkBatchSizes(sizes []int) error {
 		if slices.Contains(sizes, records) {
 			return nil
 		}
-		return nn.Error{Path: field, Msg: fmt.Sprintf("%s has %d records, but the loss is defined only for batches of %v; %s, or add that size to %s",
+		return nn.Error{Path: field, Msg: fmt.Sprintf("%s has %d records, but the custom loss supports only the batch sizes %v; "+
+			"%s, or add that size to %s",
 			what, records, sizes, advice, draft.BatchLossField)}
 	}
 	drop, enlarge := "use "+remedy.Set("drop_last", true), "give this split at least global_batch records"

@@ -30,7 +30,7 @@ func TestForeignEmbedding(t *testing.T) {
 		{name: "v.txt", vocabulary: "a\nb\ngood\nc", want: map[string]float32{"<pad>": 0, "<unknown>": 0, "a": 10, "b": 11, "good": 12, "c": 13, "bad": 0}},
 		{name: "v.txt", vocabulary: "good\nbad\n", message: "v.txt has 2 tokens, but words.weight has shape (4, 1)"},
 		{name: "v.txt", vocabulary: "a\nb\na\nc\n", message: `lists "a" twice`},
-		{name: "v.json", vocabulary: `{"a": 0, "b": 5}`, message: "row numbers 0 to 1"},
+		{name: "v.json", vocabulary: `{"a": 0, "b": 5}`, message: "numbered from 0 to 1"},
 	} {
 		root, start := t.TempDir(), []string{"start.weights=w.safetensors"}
 		files := map[string]string{"w.safetensors": file.String(), "t.csv": "text,kind\nbad bad,no\ngood" + c.more + ",yes\n"}

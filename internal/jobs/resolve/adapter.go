@@ -21,7 +21,7 @@ func (p *pinner) openBase(ctx context.Context, s *source, given string) error {
 	name, revision, err := pretrained.BaseOf(s.own)
 	switch {
 	case name == "" && err == nil && given != "":
-		return fmt.Errorf("model.base applies only to a folder that holds just a PEFT adapter, and %s is not such a folder; remove model.base", s.name)
+		return fmt.Errorf("model.base is set, but %s is not a standalone PEFT adapter, so it needs no base model; remove model.base", s.name)
 	case name == "" && given == "":
 		return err
 	case given != "":

@@ -27,8 +27,8 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	old := h.old.Job
 	if old == nil {
 		return nil, h.Explain(nn.Error{Path: "start.weights", Msg: h.Start.Weights +
-			" does not describe its network (files from other programs and from the first lockstep release hold only weights); " +
-			"list the layers in model, and name the file in start.weights"})
+			" holds only weights and no description of the network, as do files from other programs " +
+			"and from the first lockstep release. List the layers under model, and set start.weights to this file"})
 	}
 	if given := h.Value("data.format"); given != nil && given != old.Data.Format && (given != "table" || old.Data.Format != "csv") {
 		return nil, h.Explain(nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %v, but %s reads data of format %s; remove data.format", given, h.Start.Weights, old.Data.Format)})
@@ -173,8 +173,8 @@ func (r *resolver) checkStartEncoders(ctx context.Context, old *job.Spec) error 
 		}
 		same, err := p.isModelOf(ctx, now.Model, old.Pretrained[i])
 		if err == nil && !same {
-			err = fmt.Errorf("%s was trained with a different encoder than %s; remove the encoder setting to continue with the model's own encoder, "+
-				"or remove start.weights", r.spec.Start.Weights, now.Model)
+			err = fmt.Errorf("cannot continue training %s with the encoder %s, because it was trained with a different one. "+
+				"Remove the encoder setting to keep its own encoder, or remove start.weights to train a new model", r.spec.Start.Weights, now.Model)
 		}
 		if err != nil {
 			return fieldError{"model.auto", err}
@@ -209,7 +209,7 @@ func (h *heir) adoptLayers() error {
 	if len(old.Pretrained) == 0 {
 		if len(options) > 0 {
 			return nn.Error{Path: own + "." + options[0], Msg: fmt.Sprintf("this option applies only to pretrained models, "+
-				"and %s does not contain one; remove the option", h.Start.Weights)}
+				"but %s was not built on one; remove the option", h.Start.Weights)}
 		}
 		return nil
 	}

@@ -27,8 +27,8 @@ func (r *resolver) balance(context.Context) (*job.Spec, error) {
 	d, classes := r.draft(), r.train.Classes
 	for _, path := range BalancedWeights(r.spec) {
 		if len(classes) == 0 {
-			return nil, r.spec.Explain(nn.Error{Path: path, Msg: "balanced class weights need a single target with one class for each record; " +
-				"list the weights instead, as in {spam: 5}"})
+			return nil, r.spec.Explain(nn.Error{Path: path, Msg: "\"balanced\" works only if the job has one target, " +
+				"and each record has exactly one class. List the class weights instead, as in {spam: 5}"})
 		}
 
 		present := slices.DeleteFunc(slices.Clone(classes), func(c dataset.Count) bool { return c.Count == 0 })

@@ -29,8 +29,8 @@ func RefuseAllMachines(spec *job.Spec) error {
 	if !spec.AllMachines() {
 		return nil
 	}
-	return spec.Explain(nn.Error{Path: "scale.machines", Msg: "\"all\" works only when you submit or validate a single job on a running cluster; " +
-		"do that, or give a number of machines"})
+	return spec.Explain(nn.Error{Path: "scale.machines", Msg: "\"all\" cannot be used here; give a number of machines instead. " +
+		"\"all\" works only when you submit or validate a single job on a running cluster"})
 }
 
 // ExpandMachines returns an override that replaces "scale.machines: all" with a description of the given cluster, and a

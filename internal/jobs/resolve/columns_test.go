@@ -85,7 +85,7 @@ func TestContinuedModelRefusesTheTypeOfAnUnreadColumn(t *testing.T) {
 		"data: {train: later.csv, target: ocean_proximity}\nstart: {weights: table.safetensors}\n",
 	} {
 		_, err := prepare.Resolve(t.Context(), decode(t, text, "data.columns.agent=category"), root)
-		if err == nil || !strings.Contains(err.Error(), "data.columns.agent: has the type category, but table.safetensors does not read") {
+		if err == nil || !strings.Contains(err.Error(), "data.columns.agent: cannot use this column as category, because table.safetensors") {
 			t.Errorf("%sgives the error %v", text, err)
 		}
 

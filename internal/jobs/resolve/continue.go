@@ -70,7 +70,7 @@ func continueFrom(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error 
 	}
 	if spec.Start.Vocabulary != "" {
 		if len(m.Input.Features) > 0 {
-			return &weights.Error{Path: "start.vocabulary", Msg: "does not support named inputs; remove it, or remove data.inputs"}
+			return &weights.Error{Path: "start.vocabulary", Msg: "cannot be combined with data.inputs; remove one of the two"}
 		}
 		if len(m.Fit.Vocabulary) == 0 {
 			return &weights.Error{Path: "start.vocabulary", Msg: "applies only to text, but the data have no text column; give a column the type text, " +

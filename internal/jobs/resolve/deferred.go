@@ -52,7 +52,7 @@ func checkDeferred(spec *job.Spec) (err error) {
 		if section == "local_steps" {
 			advice = "add " + remedy.Set("local_steps.steps", remedy.Verbatim("N"))
 		}
-		err = errors.Join(err, nn.Error{Path: path, Msg: "the job has no " + section + ", and gets none by default, so this setting does not apply; " + advice})
+		err = errors.Join(err, nn.Error{Path: path, Msg: "cannot be set, because the job has no " + section + "; " + advice})
 	}
 	return spec.Explain(err)
 }

@@ -239,8 +239,8 @@ func (p *pinner) findOnHub(ctx context.Context, s *source) error {
 	case p.Start.Scope != nil && ref.Pinned():
 		return nil
 	case p.Start.Scope != nil:
-		return fmt.Errorf("the cluster does not download %s itself; submit the job with `lockstep submit`, "+
-			"which downloads the model and uploads it with the job (in Go, prepare.Pin downloads it)", s.name)
+		return fmt.Errorf("the model %s was not uploaded with the job, and the cluster does not download models. "+
+			"Submit the job with `lockstep submit`, which uploads the model. In Go, call prepare.Pin first", s.name)
 	}
 	config := hub.ConfigFromEnv(os.Getenv)
 	config.Notice = p.downloads.Notice

@@ -63,7 +63,8 @@ func (r *resolver) probe(ctx context.Context, p job.Pretrained) (measured mixedp
 		return measured, err
 	}
 	if p.SHA256 != "" && measured.SHA256 != p.SHA256 {
-		return measured, fmt.Errorf("the weights have changed since the job was resolved, and now have the checksum %s", measured.SHA256)
+		return measured, fmt.Errorf("the model's weight files have changed since lockstep recorded their checksum in the job; "+
+			"their SHA-256 is now %s", measured.SHA256)
 	}
 
 	_ = cache.Put(key(measured.SHA256), measured) // Ignore the error: at worst, the next job measures again.

@@ -215,7 +215,8 @@ func (r *resolver) describePrefix(j *Fitted) (note string, warnings []dataset.Wa
 	case given.Net.Prefix == nil && given.Has(prefixField+".tokens"):
 		warn("shared_prefix.tokens has no effect, because shared_prefix.enabled is false; remove one of them")
 	case given.Net.Prefix == nil && given.Has(prefixField+".fraction") && cost.PrefixFraction(given) != fraction:
-		warn("shared_prefix.fraction has no effect without shared_prefix.tokens, because lockstep then measures the fraction in the training records; remove it")
+		warn("shared_prefix.fraction is ignored unless shared_prefix.tokens is set too; remove it. " +
+			"lockstep measures the fraction in the training records")
 	}
 	vocabulary := 0 // It stays 0 for a network that reads no tokens.
 	if inputs := j.Plan.Input().Features; len(inputs) > 0 {
@@ -235,8 +236,8 @@ func (r *resolver) describePrefix(j *Fitted) (note string, warnings []dataset.Wa
 	stated, found := spec.Net.Prefix, r.prefix.Tokens
 	begins := len(stated) <= len(found) && slices.Equal(stated, found[:len(stated)])
 	if !begins || len(stated) == len(found) && math.Abs(fraction-r.prefix.Fraction) > 0.1 {
-		warn("the training records do not begin with the tokens that the job lists. Such records cannot share the prefix, "+
-			"so steps may be slower than estimated; %s finds the prefix again, which changes the hash", remedy.Set(prefixField, true))
+		warn("training may be slower than estimated, because the training records do not begin with the tokens in "+
+			"shared_prefix.tokens. Use %s to detect the prefix again; this changes the trained model's hash", remedy.Set(prefixField, true))
 		return "", warnings
 	}
 

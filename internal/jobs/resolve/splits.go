@@ -219,7 +219,7 @@ func trainedOn(m *startmodel.Model) dataset.Trained {
 
 func trainedRowsError(spec *job.Spec, cause, advice string) error {
 	return nn.Error{Path: "data.test", Msg: fmt.Sprintf(
-		"%s was trained on rows of %s, and %s, so the test set would contain some of them. "+
+		"the test set would contain rows that the model has already seen: %s was trained on rows of %s, and %s. "+
 			"%s, train on the new rows alone, or test on a file of new rows with %s. If the model has seen none of the rows, use %s",
 		spec.Start.Weights, spec.Data.Train.Path, cause, advice, remedy.Set("data.test", remedy.Verbatim("FILE")), remedy.Set("data.appended_at", 0))}
 }

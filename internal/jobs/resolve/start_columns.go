@@ -36,8 +36,8 @@ func (r *resolver) checkTypedColumns(train *dataset.Part) error {
 		isRead := c.Type != profile.Ignore
 		if isNewType && !isRead && !slices.Contains(r.splitColumns(), c.Name) {
 			return r.spec.Explain(nn.Error{Path: "data.columns." + c.Name, Msg: fmt.Sprintf(
-				"has the type %v, but %s does not read this column, and a continued model cannot get new inputs; "+
-					"train a new model to learn from the column, or use %s", kind, r.spec.Start.Weights, remedy.Column(c.Name, profile.Ignore))})
+				"cannot use this column as %v, because %s was trained without it, and continued training cannot add inputs. "+
+					"Train a new model to learn from the column, or use %s", kind, r.spec.Start.Weights, remedy.Column(c.Name, profile.Ignore))})
 		}
 	}
 	return nil

@@ -180,7 +180,8 @@ func decode(r io.Reader, read func(io.Reader) ([]Tensor, map[string]string, erro
 		return nil, err
 	}
 	if len(tensors) == 0 || tensors[len(tensors)-1].Name != sealName {
-		return nil, fmt.Errorf("%w: the file does not end with the checksum tensor %q; it may be a saved model instead of a checkpoint", ErrCorrupt, sealName)
+		return nil, fmt.Errorf("%w: its checksum (the last tensor, %q) is missing; "+
+			"check that the file is a checkpoint and not a saved model", ErrCorrupt, sealName)
 	}
 	seal := tensors[len(tensors)-1]
 	if !bytes.Equal(seal.U8, h.sum()) {

@@ -139,7 +139,7 @@ func TestDecodeRefuses(t *testing.T) {
 		text []byte
 		want string
 	}{
-		"model":   {model(), "model instead of a checkpoint"},
+		"model":   {model(), "not a saved model"},
 		"nothing": {nil, "ends inside the length"},
 		"text":    {[]byte("name: digits\nseed: 1\n"), "the header has"},
 		"cursor":  {sealed(t, map[string]string{keyVersion: "1", keyEpoch: "-1", keyStep: "0"}), `epoch "-1"`},

@@ -129,8 +129,8 @@ func (d *Delta) openBase(find Finder, others func(Base) iter.Seq[*os.File]) (fil
 			}
 		}
 		if len(left) > 0 {
-			return files, fmt.Errorf("%w. Any other file with the same frozen weights would work, such as the published model, "+
-				"but lockstep found none that has the tensor %s", d.listBase(err), left[0].Name)
+			return files, fmt.Errorf("%w. lockstep also looked for the same frozen weights in other files, such as the published model, "+
+				"but did not find the tensor %s", d.listBase(err), left[0].Name)
 		}
 	}
 	d.Base = base

@@ -120,7 +120,8 @@ func (p *Parts) setMetadata(metadata map[string]string, m manifest, want []byte)
 	}
 	d, err := Read(bytes.NewReader(header), size)
 	if err == nil && (d == nil || !bytes.Equal(d.header, want)) {
-		err = errors.New("the file without the base weights would not reproduce the model's header; this is a bug in lockstep")
+		err = errors.New("cannot save the model without its base weights, because its header could not be restored afterwards; " +
+			"this is a bug in lockstep")
 	}
 	return err
 }

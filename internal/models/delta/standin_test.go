@@ -46,7 +46,7 @@ func TestPublishedModelStandsInForAResult(t *testing.T) {
 		other := slices.Clone(e.base)
 		other[entries[0].Offset+minTensor]++
 		write(t, place, other)
-		if _, err := Locate(scope, path); !errors.Is(err, ErrNoBase) || !strings.Contains(err.Error(), "has the tensor model.a") {
+		if _, err := Locate(scope, path); !errors.Is(err, ErrNoBase) || !strings.Contains(err.Error(), "did not find the tensor model.a") {
 			t.Errorf("with another weight in %s: %v", place, err)
 		}
 		must(t, os.Remove(place))

@@ -120,8 +120,14 @@ func parseAdapter(c Config) (*adapter, error) {
 		}
 		a.alphas = append(a.alphas, alphaPattern{module, patterns.number(key, a.alpha)})
 	}
-	if a.alpha <= 0 || a.dropout < 0 || a.dropout >= 1 || slices.ContainsFunc(a.alphas, func(p alphaPattern) bool { return p.alpha <= 0 }) {
-		v.fail("lora_alpha or lora_dropout is out of range; lora_alpha must be above 0, and lora_dropout must be at least 0 and below 1")
+	switch {
+	case a.alpha <= 0:
+		v.fail("lora_alpha is %v; expected a number above 0", a.alpha)
+	case slices.ContainsFunc(a.alphas, func(p alphaPattern) bool { return p.alpha <= 0 }):
+		v.fail("every value in alpha_pattern must be above 0")
+	}
+	if a.dropout < 0 || a.dropout >= 1 {
+		v.fail("lora_dropout is %v; expected at least 0 and below 1", a.dropout)
 	}
 	for _, key := range v.unread() {
 		if list, isList := c[key].([]any); c[key] != false && !(isList && len(list) == 0) {

@@ -113,7 +113,7 @@ func TestAdaptersAreRefusedByName(t *testing.T) {
 	for _, c := range []struct{ settings, tensors, want string }{
 		{`"use_dora": true`, "", "DoRA"}, {`"peft_type": "IA3"`, "", "IA3"}, {`"init_lora_weights": "pissa"`, "", "pissa"},
 		{`"task_type": "SEQ_2_SEQ_LM"`, "", "SEQ_2_SEQ_LM"}, {`"layer_replication": [[0, 1]]`, "", "layer_replication"}, {`"lora_bias": true`, "", "lora_bias"},
-		{`"r": 2`, "lm_head.weight", "ties its head"}, {`"r": 2`, "model.embed_tokens.weight", "ties its head"},
+		{`"r": 2`, "lm_head.weight", "tied weights"}, {`"r": 2`, "model.embed_tokens.weight", "tied weights"},
 		{`"r": 2`, "model.embed_tokens.lora_embedding_A", "lora_embedding_A"}, {`"r": 2`, "model.layers.9.mlp.up_proj" + loraA, "layers.9"},
 		{`"r": 2`, q + loraA, "only one of the two"}, {`"r": 2`, q + loraA + " " + q + loraB, "have the shapes [1 1] and [1 1]"},
 	} {

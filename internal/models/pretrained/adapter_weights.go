@@ -95,15 +95,16 @@ func (a *adapter) check(n *Network) error {
 		module, _, _ := strings.Cut(name, ".")
 		switch {
 		case n.tiedTo != nil && (module == "lm_head" || name == n.shared):
-			return fmt.Errorf("the adapter changes %s, but the model ties its head to its embeddings; "+
-				"lockstep does not support modules_to_save and target_modules for tied weights, so merge the adapter with merge_and_unload of PEFT", key)
+			return fmt.Errorf("the adapter changes %s, which is tied between the embeddings and the output head. "+
+				"lockstep does not support modules_to_save or target_modules for tied weights. "+
+				"Merge the adapter into its base model with PEFT's merge_and_unload", key)
 		case slices.Contains([]string{"classifier", "pre_classifier", "pooler", "score", "lm_head", "head"}, module):
 		// These modules process images or audio, and lockstep only uses the text model.
 		case slices.Contains([]string{"vision_tower", "audio_tower", "visual", "multi_modal_projector", "embed_vision", "embed_audio"}, module):
 			continue
 		case !layers[layer], isLoRA && !dense[layer]:
-			return fmt.Errorf("the adapter has the tensor %s, which is not a weight or a LoRA matrix of a dense layer of this %s; "+
-				"check the base model, or merge the adapter with merge_and_unload of PEFT", key, n.Family)
+			return fmt.Errorf("the adapter's tensor %s does not match any weight or dense layer of this %s model. "+
+				"Check that the base model is the right one, or merge the adapter with PEFT's merge_and_unload", key, n.Family)
 		}
 		if isLoRA && (a.key(n, layer+loraA) == "" || a.key(n, layer+loraB) == "") {
 			return fmt.Errorf("the adapter has only one of the two LoRA matrices of %s, so its file is incomplete", layer)
@@ -122,8 +123,12 @@ func (a *adapter) apply(n *Network, s Source, shape []int, tensors, stored map[s
 	if len(down.Shape) == 2 {
 		rank = down.Shape[0]
 	}
-	if len(shape) != 2 || rank == 0 || !slices.Equal(down.Shape, []int{rank, shape[1]}) || !slices.Equal(up.Shape, []int{shape[0], rank}) || down.F32 == nil || up.F32 == nil {
-		return fmt.Errorf("the LoRA matrices of %s have the shapes %v and %v, but its weight has %v, or they are not floating-point; check the base model", layer, down.Shape, up.Shape, shape)
+	if len(shape) != 2 || rank == 0 || !slices.Equal(down.Shape, []int{rank, shape[1]}) || !slices.Equal(up.Shape, []int{shape[0], rank}) {
+		return fmt.Errorf("the LoRA matrices of %s have the shapes %v and %v, which do not fit its weight of shape %v; "+
+			"check that the base model is the right one", layer, down.Shape, up.Shape, shape)
+	}
+	if down.F32 == nil || up.F32 == nil {
+		return fmt.Errorf("the LoRA matrices of %s are not floating-point; save the adapter with floating-point weights", layer)
 	}
 	alpha, err := a.alphaOf(strings.TrimSuffix(key, loraA), rank)
 	if err != nil {

@@ -218,7 +218,8 @@ func (o Options) check(f family) error {
 	case o.PerToken && f.kind != TextEncoder:
 		return fmt.Errorf("token classification needs a text encoder such as BERT, but %s is not one; choose another model", f.name)
 	case o.PerToken && (o.Pooling != "" || o.Output == Embedding):
-		return fmt.Errorf("token classification needs a vector for each token; remove pooling, and choose the output head, labels or hidden, as in %s", remedy.Set("model.output", "head"))
+		return fmt.Errorf("token classification needs one output per token, so it cannot use pooling or the output \"embedding\". "+
+			"Remove pooling, and set the output to head, labels or hidden, as in %s", remedy.Set("model.output", "head"))
 	case o.Output == Tokens && f.kind != LanguageModel:
 		return fmt.Errorf("%s is not a language model, so it does not predict tokens; choose another output or model", f.name)
 	}

@@ -33,8 +33,9 @@ func (f *Folder) Check() error {
 	kind, err := KindOf(f.Config)
 	f.values("config.json", f.Config, &errs).only("is_causal", kind == LanguageModel)
 	if f.Prompts["default"] != "" && f.Pooling == "" {
-		errs = append(errs, fmt.Errorf("%s: the default prompt of a CrossEncoder, or of another model that gives no embeddings, is not implemented; "+
-			"in a copy of the folder, set default_prompt_name to null, and write %q before each text, or before the first of a pair", SentenceConfig, f.Prompts["default"]))
+		errs = append(errs, fmt.Errorf("%s: lockstep supports a default prompt only for embedding models, and not for a CrossEncoder, for example. "+
+			"Copy the model's folder, and set default_prompt_name to null in the copy. "+
+			"Then put %q before each input text (for a pair, before the first text)", SentenceConfig, f.Prompts["default"]))
 	}
 	return errors.Join(append(errs, err)...)
 }

@@ -103,7 +103,7 @@ func TestVerifyFromLocalWeights(t *testing.T) {
 	}{
 		{[]string{"submit", in("job.yaml"), "--out", in("base.safetensors")}, "succeeded"},
 		{[]string{"submit", in("job.yaml"), "--out", in("tuned.safetensors"), "--set", "start={weights: base.safetensors}"}, "succeeded"},
-		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir}, "name it with --base"},
+		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir}, "that model with --base"},
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("tuned.safetensors")}, "; --base must name the model that the job started from"},
 		{[]string{"submit", in("job.yaml"), "--out", in("other.safetensors"), "--set", "data.train=other.csv"}, "succeeded"},
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("other.safetensors")}, "; --base must name the model that the job started from"},
