@@ -233,7 +233,7 @@ func TestForecastFlags(t *testing.T) {
 		"--quantiles 0.05,0.95": "quantiles: [0.05, 0.5, 0.95]",
 		"--known promotion":     "known: promotion",
 		"--horizon 5":           "horizon: [1, 5]",
-		"--horizon 60":          "is 60, but the longest series has only 100 rows, of which 60 are held out",
+		"--horizon 60":          "only 100 rows, of which 60 are held out",
 	} {
 		out, err := typed(t, append([]string{"init", file, "--target", "sales", "--time", "day"}, strings.Fields(flags)...)...)
 		if got := fmt.Sprint(out, err); !strings.Contains(got, want) {

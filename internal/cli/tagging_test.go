@@ -120,7 +120,7 @@ func TestTaggedWordsAreRecognized(t *testing.T) {
 			t.Errorf("validate %s: %v\n%s", args, err, out)
 		}
 	}
-	if _, err := typed(t, "validate", "train.jsonl", "--target", "ner_tags"); err == nil || !strings.Contains(err.Error(), "token classification needs a pretrained text encoder") {
+	if _, err := typed(t, "validate", "train.jsonl", "--target", "ner_tags"); err == nil || !strings.Contains(err.Error(), "pretrained text encoder") {
 		t.Errorf("without an encoder: %v", err)
 	}
 	if c := checkedJob(t, "model: {pretrained: base, output: head}\ndata: train.jsonl\n"); c.Spec.Pretrained[0].Output != pretrained.Head {

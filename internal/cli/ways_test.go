@@ -167,7 +167,7 @@ func (c wayCase) train(t *testing.T, job, to string) {
 }
 
 func (c wayCase) checkRefused(t *testing.T) {
-	want := map[string]string{"pair": "reads images", "embedding": "works only for texts", "language": "base reads", "word tags": "text encoder"}[c.task]
+	want := map[string]string{"pair": "reads images", "embedding": "Only text models", "language": "base reads", "word tags": "text encoder"}[c.task]
 	if _, err := typed(t, "validate", "job.yaml"); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("validate: %v, want %q", err, want)
 	}

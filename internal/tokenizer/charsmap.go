@@ -23,7 +23,7 @@ func newCharsmap(data []byte) (normalizer, error) {
 	if len(data) == 0 {
 		return chain(), nil
 	}
-	damaged := errors.New("the precompiled_charsmap of the normalizer is damaged")
+	damaged := errors.New("the file is damaged: its normalizer has an invalid precompiled_charsmap. Download it again")
 	if len(data) < 8 {
 		return nil, damaged
 	}

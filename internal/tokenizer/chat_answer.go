@@ -17,8 +17,9 @@ var (
 	promptThought = regexp.MustCompile(`^(<think>|<\|channel>thought)\s*((</think>|<channel\|>)\s*)?$`)
 	emptyThought  = regexp.MustCompile(`^\s*<think>\s*</think>\s*`)
 
-	errPromptDiffers = errors.New("the chat template formats this answer's prompt differently in training and in generation; use another template")
-	errNoEnd         = errors.New("the chat template does not end this answer with a special token, so the model could not learn to stop; use another template")
+	errPromptDiffers = errors.New("cannot train on this answer: the chat template formats the text before it differently in training " +
+		"and in generation. Use another template")
+	errNoEnd = errors.New("the chat template does not end this answer with a special token, so the model could not learn to stop; use another template")
 )
 
 // answer is the last message of a conversation, split into the prompt that the model sees and the text that it should

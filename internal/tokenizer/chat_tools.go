@@ -58,7 +58,8 @@ func (c *Chat) addSettings(values map[string]jinja.Value) error {
 		}
 		for _, name := range all.AsDict().Keys {
 			if slices.Contains([]string{"messages", "tools", "add_generation_prompt"}, name) || strings.HasPrefix(name, "_") {
-				return fmt.Errorf("the chat template variable %q is reserved, so you cannot set it; remove it from chat_template_kwargs (or from data.template_arguments in the job)", name)
+				return fmt.Errorf("the chat template variable %q is reserved. Remove it from chat_template_kwargs in your data or "+
+					"request, or from data.template_arguments in the job", name)
 			}
 			values[name] = all.AsDict().Data[name]
 		}

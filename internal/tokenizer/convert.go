@@ -86,8 +86,8 @@ func convert(folder fs.FS, optional map[string]string) (string, error) {
 	name := cmp.Or(textOf(config["tokenizer_class"]), textOf(settings(files, modelFile)["tokenizer_class"]), textOf(settings(files, modelFile)["model_type"]))
 	class, ok := findClass(name)
 	if !ok {
-		return "", fmt.Errorf("%s is missing, and lockstep can build it from vocabulary files only for BERT, DistilBERT, MPNet, RoBERTa, "+
-			"GPT-2 and Qwen2, but the tokenizer_class or model_type is %q; %s", File, name, writeFile)
+		return "", fmt.Errorf("%s is missing, and lockstep cannot build it for the tokenizer_class or model_type %q (only for BERT, "+
+			"DistilBERT, MPNet, RoBERTa, GPT-2 and Qwen2); %s", File, name, writeFile)
 	}
 	c := &converter{class: class, files: files, config: maps.Clone(class.tokens)}
 	maps.Copy(c.config, config)
@@ -110,10 +110,12 @@ func convert(folder fs.FS, optional map[string]string) (string, error) {
 func noVocabulary(folder fs.FS) error {
 	for _, name := range []string{"tokenizer.model", "spiece.model", "sentencepiece.bpe.model", "spm.model"} {
 		if _, err := fs.Stat(folder, name); err == nil {
-			return fmt.Errorf("the only tokenizer is the SentencePiece model %s, which lockstep does not read; if the Python package sentencepiece is installed, %s", name, writeFile)
+			return fmt.Errorf("the model's only tokenizer is the SentencePiece model %s, which lockstep cannot read. After you install "+
+				"the Python package sentencepiece, %s", name, writeFile)
 		}
 	}
-	return fmt.Errorf("%s: %w, nor does %s or %s; copy the tokenizer's files from the base model, or %s", File, fs.ErrNotExist, wordPieceFile, bpeFile, writeFile)
+	return fmt.Errorf("the model has no tokenizer (%s: %w, nor does %s or %s). Copy the tokenizer's files from the base model, or %s",
+		File, fs.ErrNotExist, wordPieceFile, bpeFile, writeFile)
 }
 
 // pipeline reads the vocabulary, and returns the normalizer, pre-tokenizer, model and decoder sections of

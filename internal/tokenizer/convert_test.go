@@ -52,7 +52,7 @@ func TestVocabularyFilesAreRefusedWithACause(t *testing.T) {
 	for want, files := range map[string]map[string]string{
 		"SentencePiece model spiece.model":  {"spiece.model": "x"},
 		"nor does vocab.txt":                {modelFile: bert},
-		`is "BertJapaneseTokenizer"`:        {modelFile: bert, wordPieceFile: "[UNK]", configFile: `{"tokenizer_class": "BertJapaneseTokenizer"}`},
+		`"BertJapaneseTokenizer"`:           {modelFile: bert, wordPieceFile: "[UNK]", configFile: `{"tokenizer_class": "BertJapaneseTokenizer"}`},
 		"and so is merges.txt":              {modelFile: gpt2, bpeFile: "{}"},
 		"merges.txt:2: expected two":        {modelFile: gpt2, bpeFile: "{}", mergesFile: "#version\nabc\n"},
 		"vocab.json does not map":           {modelFile: gpt2, bpeFile: "[1]", mergesFile: ""},

@@ -48,7 +48,7 @@ func (d *decoderSpec) build() (decoders []decoder, err error) {
 	fused := false
 	for _, step := range d.flatten() {
 		if fused && (step.Type != "Strip" || step.Stop > 0) {
-			return nil, fmt.Errorf("the decoder %q is not supported after Fuse or ByteLevel", step.Type)
+			return nil, fmt.Errorf("the decoder %q is not supported after a Fuse or ByteLevel decoder", step.Type)
 		}
 		next, err := step.buildStep(fused)
 		if err != nil {

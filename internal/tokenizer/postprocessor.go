@@ -81,7 +81,8 @@ func (p *postProcessorSpec) slots(specs []slotSpec, texts int) (slots []slot, er
 				slots = append(slots, slot{none, id, s.SpecialToken.TypeID})
 			}
 		default:
-			return nil, fmt.Errorf("item %d of the post-processor's template is neither a text nor a known special token", i+1)
+			return nil, fmt.Errorf("item %d of the post-processor's template is invalid: it must be an input "+
+				"sequence or a token that special_tokens lists", i+1)
 		}
 	}
 	return slots, nil

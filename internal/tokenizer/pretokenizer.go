@@ -40,8 +40,11 @@ func (s spaceSpec) metaspace() (string, error) {
 	if !valueOr(s.AddPrefixSpace, true) {
 		scheme = "never"
 	}
-	if utf8.RuneCountInString(s.Replacement) != 1 || scheme != "always" && scheme != "first" && scheme != "never" {
-		return "", fmt.Errorf("the tokenizer's Metaspace step has the replacement %q and the prepend_scheme %q, and this combination is not supported", s.Replacement, scheme)
+	if utf8.RuneCountInString(s.Replacement) != 1 {
+		return "", fmt.Errorf("the Metaspace replacement %q is not supported; it must be a single character", s.Replacement)
+	}
+	if scheme != "always" && scheme != "first" && scheme != "never" {
+		return "", fmt.Errorf("the Metaspace prepend_scheme %q is not supported; it must be always, first or never", scheme)
 	}
 	return scheme, nil
 }

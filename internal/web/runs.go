@@ -165,7 +165,7 @@ func (v value) MarshalJSON() ([]byte, error) {
 func (s *server) steps(w http.ResponseWriter, r *http.Request) {
 	after, err := strconv.ParseInt("0"+r.FormValue("after"), 10, 64)
 	if err != nil {
-		refuse(w, http.StatusBadRequest, fmt.Errorf("after: expected the number of a step, got %q", r.FormValue("after")))
+		refuse(w, http.StatusBadRequest, fmt.Errorf("the URL parameter after must be a step number, but it is %q", r.FormValue("after")))
 		return
 	}
 	points, err := s.conf.Runs.Steps(r.PathValue("id"))

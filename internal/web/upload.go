@@ -151,7 +151,8 @@ func (b *batch) nextField() (err error) {
 	name := b.field.FormName()
 	_, err = fmt.Sscanf(name, "%x:%d:%d:%d\n", &b.hash, &b.size, &b.from, &b.to)
 	if err != nil || len(b.hash) != sha256.Size || b.from < 0 || b.from > b.to || b.to > b.size {
-		return fmt.Errorf("the upload has a form field with the invalid name %.200q. Each field must be named SHA256:SIZE:FROM:TO, which gives a file's hash, its size, and the range of its bytes that the field contains", name)
+		return fmt.Errorf("cannot read the upload: the form field name %.200q is invalid. It must have the form SHA256:SIZE:FROM:TO "+
+			"(the file's hash and size, and the byte range being sent)", name)
 	}
 	return nil
 }

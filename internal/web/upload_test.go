@@ -100,8 +100,8 @@ func TestBatchCarriesFilesSplitAnywhere(t *testing.T) {
 func TestBatchRefusesMistakes(t *testing.T) {
 	good := formField([]byte("text"), 0, 4) + formEnd
 	for _, c := range [][3]string{
-		{":4:0:4", "", "invalid name"}, {":4:0:4", "00:4:0:4", "invalid name"}, {":0:4", ":-1:4", "invalid name"},
-		{":0:4", ":3:2", "invalid name"}, {":0:4", ":0:5", "invalid name"}, {":0:4", ":0:4x", "invalid name"},
+		{":4:0:4", "", "form field name"}, {":4:0:4", "00:4:0:4", "form field name"}, {":0:4", ":-1:4", "form field name"},
+		{":0:4", ":3:2", "form field name"}, {":0:4", ":0:5", "form field name"}, {":0:4", ":0:4x", "form field name"},
 		{"text", "", "interrupted"}, {"text", "te", "interrupted"}, {formEnd, "", "interrupted"},
 	} {
 		store := &memoryFiles{content: map[string][]byte{}}

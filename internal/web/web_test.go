@@ -156,7 +156,7 @@ func TestWrongRequestsGetReasons(t *testing.T) {
 		"/api/runs/none":                 {http.StatusNotFound, `no run \"none\"`},
 		"/api/runs/..%2f..%2fetc":        {http.StatusNotFound, "no run"},
 		"/api/compare?run=none":          {http.StatusNotFound, "run none"},
-		"/api/runs/none/steps?after=two": {http.StatusBadRequest, "number of a step"},
+		"/api/runs/none/steps?after=two": {http.StatusBadRequest, "step number"},
 	} {
 		r := get(t, h, path, nil)
 		text, err := io.ReadAll(r.Body)

@@ -317,7 +317,8 @@ func TestDataSetWithoutRoom(t *testing.T) { synctest.Test(t, testDataSetWithoutR
 func testDataSetWithoutRoom(t *testing.T) {
 	g := newGroup(t, 1, func(c *Config) { c.SentData = 100 })
 	_, err := flatsUpload(t, flats+flats).Send(g.ctx(), g.dial(g.leader()), func(int64, int64) {})
-	if status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "at most 100 bytes, as set by its --sent-data") {
+	if status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "at most 100 bytes") ||
+		!strings.Contains(err.Error(), "--sent-data") {
 		t.Error(err)
 	}
 }

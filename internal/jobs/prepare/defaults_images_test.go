@@ -121,8 +121,8 @@ func TestImageClassesTakeThePublishedOrder(t *testing.T) {
 func TestImageJobsThatDoNotFitTheirModel(t *testing.T) {
 	for _, c := range [][3]string{
 		{"vit", "data.size=32", "reads only images of 24 x 24 pixels"},
-		{"vit", "data.grey=true", "remove grey"},
-		{"vit", "data={format: csv, train: t.csv, target: y}", "use format images"},
+		{"vit", "data.grey=true", "remove the grey field"},
+		{"vit", "data={format: csv, train: t.csv, target: y}", "format images"},
 		{"resnet", "model.mode=lora", "choose mode full or frozen"},
 	} {
 		if _, err := imageJob(t, c[0], c[1]); err == nil || !strings.Contains(err.Error(), c[2]) {

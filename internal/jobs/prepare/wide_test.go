@@ -139,7 +139,7 @@ func TestTooManyColumnsAreRefused(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	mixed := func(row, gene int) any { return []any{row % 7, []string{"AA", "AG"}[row%3%2]}[gene%2] }
-	for want, table := range map[string]string{"at most 100000": wideTable("sample", 2, 100_000, mixed), "shorten the column names": wideTable("sample", 12, 4000, mixed)} {
+	for want, table := range map[string]string{"at most 100000": wideTable("sample", 2, 100_000, mixed), "the limit is 128 KiB": wideTable("sample", 12, 4000, mixed)} {
 		hubtest.Write(t, root, "t.csv", table)
 		spec, err := job.Decode("job.yaml", []byte("name: wide\ndata: {train: t.csv, target: y}\n"), nil)
 		noError(t, err)

@@ -86,8 +86,13 @@ func Encode(records int, arrays []Array) (Batch, error) {
 	for _, a := range arrays {
 		size += a.Bytes
 	}
-	if !withinLimits(records, size, len(layout)) {
-		return nil, fmt.Errorf("a batch of %d records of %d bytes each in %d arrays is not supported; a record's size must be between 1 byte and 1 GiB", records, size, len(arrays))
+	switch {
+	case records < 1 || records > maxRecords:
+		return nil, fmt.Errorf("the batch has %d records, but it must have between 1 and %d", records, maxRecords)
+	case size < 1 || size > maxRecordBytes:
+		return nil, fmt.Errorf("each record of the batch takes %d bytes, but a record's size must be between 1 byte and 1 GiB", size)
+	case len(layout) > maxLayoutBytes:
+		return nil, fmt.Errorf("the batch has too many arrays (%d): their names and shapes take more than %d bytes", len(arrays), maxLayoutBytes)
 	}
 
 	digest := sha256.New()

@@ -139,7 +139,8 @@ func (s *Store) evictLocked(need, linked int64, keep map[string]bool) error {
 		}
 		short = need + pending + reserve - free
 		if short > spare {
-			return fmt.Errorf("%w: the files need %s, but the disk has %s left, of which %s must stay free, so please free space on the disk of %s",
+			return fmt.Errorf("%w: the files need %s. The disk has %s left, of which %s must stay free. "+
+				"Please free space on the disk of %s",
 				ErrFull, Bytes(need), Bytes(free), Bytes(pending+reserve), s.Machine)
 		}
 	}
@@ -346,7 +347,8 @@ func (s *Store) full(need int64, inUse int) error {
 	if inUse > 0 {
 		others = " (including named datasets, the files of unfinished jobs, and the models and checkpoints that `lockstep delete` removes)"
 	}
-	return fmt.Errorf("%w: the files need %s%s, but %s keeps at most %s, as set by its --sent-data", ErrFull, Bytes(need), others, s.Machine, Bytes(s.limit))
+	return fmt.Errorf("%w: the files need %s%s, but %s stores at most %s. Its operator can raise that limit with --sent-data",
+		ErrFull, Bytes(need), others, s.Machine, Bytes(s.limit))
 }
 
 func (s *Store) noUploadsError() error {

@@ -179,7 +179,8 @@ func (s Source) follow(ctx context.Context, file File, offset int64, use func(*p
 			case err != nil:
 				return err
 			case c.GetOffset() != offset || len(c.GetData()) == 0:
-				return fmt.Errorf("%w: received %d bytes at offset %d, but expected data at offset %d", ErrInvalid, len(c.GetData()), c.GetOffset(), offset)
+				return fmt.Errorf("%w: the file arrived out of order: received %d bytes at offset %d, but expected data at offset %d",
+					ErrInvalid, len(c.GetData()), c.GetOffset(), offset)
 			}
 			if err := use(c); err != nil {
 				return err

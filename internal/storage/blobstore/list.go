@@ -76,7 +76,8 @@ func ListFile(id string) (f File, err error) {
 	f.SHA256 = hash
 	f.Size, err = strconv.ParseInt(size, 10, 64)
 	if !known || !isHash(hash) || err != nil || f.Size < 0 || f.Size > maxList {
-		return f, fmt.Errorf("%w: %.200q does not identify an earlier upload; leave data_root empty in the request, and list the files in its field upload", ErrInvalid, id)
+		return f, fmt.Errorf("%w: %.200q does not identify an earlier upload. To upload new files, leave the request's data_root empty "+
+			"and list the files in its upload field", ErrInvalid, id)
 	}
 	return f, nil
 }
@@ -105,7 +106,7 @@ func (s *Store) PutList(ctx context.Context, root string, files []Entry) (id str
 	}
 	l := &List{Root: pathscope.UploadPath("/", root)}
 	if !pathscope.IsAbs(root) || !isPath(l.Root) {
-		return "", fmt.Errorf("%w: the root %.200q is not an absolute path", ErrInvalid, root)
+		return "", fmt.Errorf("%w: the data root %.200q is not an absolute path", ErrInvalid, root)
 	}
 	for _, f := range files {
 		at := pathscope.UploadPath(l.Root, f.Path)

@@ -32,7 +32,8 @@ var (
 	ErrLost = fmt.Errorf("%w", ErrAbsent)
 	// errGap means that a chunk cannot be stored, because earlier bytes of the file are missing or no space was
 	// reserved for it. The sender should call the Missing RPC to learn where to resume.
-	errGap = errors.New("this piece of the file cannot be stored, because the upload was not announced or earlier pieces are missing; call Files.Missing to learn where to continue the upload")
+	errGap = errors.New("cannot store this chunk of the file, because the upload has not been started or earlier chunks are missing. " +
+		"Call Files.Missing to get the offset at which to continue")
 )
 
 // syncBytes is how much of a large file is written between two syncs. A single long sync at its

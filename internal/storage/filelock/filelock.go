@@ -19,7 +19,7 @@ import (
 )
 
 // ErrLocked means that the file is locked, by another process or by this one.
-var ErrLocked = errors.New("the file is locked")
+var ErrLocked = errors.New("a running process already holds the lock")
 
 // TryLock locks the file at path until the result is closed, or returns ErrLocked. It creates the file if necessary. On
 // Windows, the first byte of a locked file cannot be read or written.
@@ -27,6 +27,9 @@ var ErrLocked = errors.New("the file is locked")
 // If the file system does not support locks, the result is a *Lease, and TryLock may block as [TryLease] does.
 func TryLock(path string) (io.Closer, error) {
 	lock, err := tryFlock(path)
+	if errors.Is(err, ErrLocked) {
+		return nil, fmt.Errorf("cannot lock %s: %w", path, err)
+	}
 	if !unsupported(err) {
 		return lock, err
 	}

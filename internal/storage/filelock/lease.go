@@ -64,9 +64,7 @@ func TryLease(path string) (*Lease, error) {
 		defer os.RemoveAll(tmp)
 		err = acquire(dir, filepath.Join(tmp, name), record)
 	}
-	if errors.Is(err, ErrLocked) {
-		return nil, err
-	} else if err != nil {
+	if err != nil {
 		return nil, fmt.Errorf("cannot lock %s: %w", path, err)
 	}
 	l := &Lease{file: filepath.Join(dir, name), record: record, lost: make(chan struct{})}

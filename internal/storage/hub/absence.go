@@ -86,7 +86,7 @@ func (s Snapshot) describe(ctx context.Context, name string) (meta metadata, err
 		s.hints.failure = err
 		return meta, s.assumeAbsentLocked(name, "it is not in the cache and the hub cannot be reached")
 	case c.cfg.Offline && !listed:
-		return meta, fmt.Errorf("%w; the model may have this file. To use only the cached files, give the folder %s as the model", err, s.Dir)
+		return meta, fmt.Errorf("%w. To skip this file and use only the cached ones, give the folder %s as the model", err, s.Dir)
 	}
 	return meta, err
 }

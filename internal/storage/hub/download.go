@@ -228,7 +228,8 @@ func checkBlob(ctx context.Context, path string) error {
 		//
 		// Ignore the error of EvalSymlinks: the path resolved a moment ago, when the file was opened.
 		content, _ := filepath.EvalSymlinks(path)
-		return fmt.Errorf("the cached file no longer has the hub's checksum; delete %s to download it again. To train a changed model, copy its folder and give the copy as the model", content)
+		return fmt.Errorf("the cached file was changed or damaged after its download. Delete %s to download it again. If you changed it "+
+			"on purpose, copy the model's folder and give the copy as the model", content)
 	}
 	return err
 }

@@ -49,7 +49,8 @@ func (c *Client) head(ctx context.Context, fallback bool, repo, revision, name s
 			return false, c.statusError(resp, repo)
 		}
 		if meta.commit == "" || !hashPattern.MatchString(meta.checksum) {
-			return false, fmt.Errorf("%w: %s answered without a commit and a checksum; check HF_ENDPOINT and your proxy", ErrUnavailable, c.endpoint.Host)
+			return false, fmt.Errorf("%w: the response from %s lacks the commit or the checksum that a Hugging Face hub sends; check "+
+				"HF_ENDPOINT and your proxy", ErrUnavailable, c.endpoint.Host)
 		}
 		return false, nil
 	})
@@ -155,7 +156,8 @@ func (c *Client) statusError(resp *http.Response, repo string) error {
 	case code == "RepoNotFound":
 		return fmt.Errorf("%w: the model does not exist or is private%s; check the name, or %s", ErrNotFound, detail, remedy)
 	case status == http.StatusUnauthorized && c.cfg.Token != "":
-		return fmt.Errorf("%w: your token is rejected%s, and the model is gated, private or does not exist; %s", ErrAccess, detail, remedy)
+		return fmt.Errorf("%w: your token is rejected%s. The model cannot be read without a valid token, "+
+			"because it is gated, private or does not exist; %s", ErrAccess, detail, remedy)
 	case denied(resp):
 		return fmt.Errorf("%w (%s): the model is private or does not exist%s; check the name, or %s", ErrAccess, resp.Status, detail, remedy)
 	case status == http.StatusNotFound:

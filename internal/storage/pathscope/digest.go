@@ -80,7 +80,8 @@ func (s *Scope) Verify(ctx context.Context, path string) error {
 }
 
 func errChanged(path string) error {
-	return fmt.Errorf("%s has changed since it was hashed; check this machine's disk and memory, then submit or resume the job again", path)
+	return fmt.Errorf("%s has changed since it was hashed, so this copy of the uploaded file is damaged. Check this machine's disk and "+
+		"memory, then submit or resume the job again", path)
 }
 
 // DigestOf returns the digest of a file, like [digest.Of]. For an uploaded file, it returns the known digest without

@@ -244,7 +244,9 @@ func put(ctx context.Context, address string, r io.ReaderAt, size int64) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	quiet := time.AfterFunc(partTimeout, func() { cancel(fmt.Errorf("the server accepted nothing for %s", partTimeout)) })
+	quiet := time.AfterFunc(partTimeout, func() {
+		cancel(fmt.Errorf("the upload stalled: the server accepted nothing for %s", partTimeout))
+	})
 	defer quiet.Stop()
 	err = b.inRegion(ctx, func() error {
 		content := io.NewSectionReader(r, 0, size)
@@ -270,7 +272,8 @@ func explain(err error) error {
 	switch minio.ToErrorResponse(err).Code {
 	case minio.AccessDenied, "InvalidAccessKeyId", "SignatureDoesNotMatch":
 		if role := os.Getenv("AWS_ROLE_ARN"); role != "" {
-			return fmt.Errorf("%s; check the permissions of the role %s, or of your access keys, which are used instead of the role if they are set. Outside AWS, the role is used only if AWS_ENDPOINT_URL_STS is set", said, role)
+			return fmt.Errorf("%s; check the permissions of the role %s. If access keys are set, check those instead, because they take "+
+				"precedence. Outside AWS, also set AWS_ENDPOINT_URL_STS to use the role", said, role)
 		}
 		return fmt.Errorf("%s; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", said)
 	case minio.NoSuchBucket:

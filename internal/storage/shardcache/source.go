@@ -222,7 +222,8 @@ func (s *Source) hold(name string) (shard blobstore.File, inUse int64, release f
 	}
 	if s.open[name] == 0 {
 		if limit := s.conf.Store.Limit(); s.openBytes+size > limit {
-			return shard, 0, nil, fmt.Errorf("%w: it holds %s, but this worker needs more than that at once (the job's data takes %s in total); %s",
+			return shard, 0, nil, fmt.Errorf("%w: its limit is %s, which is less than the data that this worker must read at the same "+
+				"time. The job's data takes %s in total; %s",
 				ErrTooSmall, blobstore.Bytes(limit), blobstore.Bytes(s.totalLocked()), s.adviceLocked(name))
 		}
 		s.openBytes += size

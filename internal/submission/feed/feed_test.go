@@ -84,8 +84,8 @@ func TestBadFrames(t *testing.T) {
 	for input, want := range map[string]string{
 		frames(0, 2):   "no batch for step 2",
 		"pause 3\n":    "of the same release",
-		"end -1\n":     "not the header of a batch",
-		"batch 0 -1\n": "not the header of a batch",
+		"end -1\n":     "batch header",
+		"batch 0 -1\n": "batch header",
 		"batch 0 10\n\x02\x00\x00\x00\x00\x00\x00\x00{}": "no arrays",
 	} {
 		f := New(nil, io.Discard)

@@ -17,7 +17,7 @@ func parse(file []byte) (batchfile.Batch, error) {
 		return nil, err
 	}
 	if len(entries) == 0 {
-		return nil, errors.New("it has no arrays")
+		return nil, errors.New("the batch has no arrays")
 	}
 
 	var arrays []batchfile.Array

@@ -56,8 +56,8 @@ func (r *replay) compare(out io.Writer, steps int64, sameLast bool) error {
 	r.done = true
 
 	if isComplete && r.want != r.chain.All.String() {
-		return fmt.Errorf("the loader yields different batches than before within the first %d steps, so the interrupted training cannot be continued; "+
-			"add fresh=True to start over with the present data, or restore the old data", steps)
+		return fmt.Errorf("cannot continue the interrupted training: the loader yields different batches than before within the first "+
+			"%d steps. Restore the old data, or add fresh=True to start over with the present data", steps)
 	}
 	if !sameLast {
 		pipe.Notify(out, "warning: the loader yields different batches than before, at step %d. Training continues with them, "+

@@ -56,7 +56,8 @@ func (c *Conn) fitToLaunch(ctx context.Context, given *jobfile.Job, request *pb.
 		return fitted, err
 	}
 	if workers := c.on.Launch.Workers; spec.Workers.Min > workers {
-		err := fmt.Errorf("the job's workers.min is %d, but `lockstep run` has %s, and with arithmetic: fast the model depends on the number of workers", spec.Workers.Min, display.Plural(workers, "worker"))
+		err := fmt.Errorf("the job's workers.min is %d, but `lockstep run` has %s. With arithmetic: fast, "+
+			"fewer workers would train a different model", spec.Workers.Min, display.Plural(workers, "worker"))
 		return nil, usererr.Usage(usererr.Hint(err, "start more machines, or use "+remedy.Set("workers.min", workers)))
 	}
 	return fitRequest(ctx, given, request, spec.Workers.Min, c.on.Log)

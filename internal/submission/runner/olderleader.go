@@ -39,8 +39,9 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 
 	// Resolving needs the data. If the job will use the cluster's own files, only the leader can resolve it.
 	if _, err := spec.Data.FilesBelow(ctx, request.DataRoot); err != nil || spec.Data.Name != "" || c.on.Send == "never" {
-		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: the leader %s runs lockstep %s and fills in the job's defaults itself, so the model's hash may be the one that its older release gives; "+
-			"for version %s, upgrade all coordinators", leader.GetId(), leader.GetVersion(), defaults.Newest.Release()))
+		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: the leader %s runs lockstep %s, so the job may get the defaults of that "+
+			"older release and train a different model. To get the defaults of version %s, upgrade all coordinators",
+			leader.GetId(), leader.GetVersion(), defaults.Newest.Release()))
 		return nil
 	}
 
@@ -73,8 +74,9 @@ func checkConsecutive(leader *pb.Coordinator) error {
 	if !buildinfo.TooOld(leader.GetVersion()) {
 		return nil
 	}
-	return fmt.Errorf("the leader %s runs lockstep %s, which is too old for the commands of %s. Upgrade the cluster to %s or later, "+
-		"or submit the job with the same lockstep release as the leader", leader.GetId(), leader.GetVersion(), buildinfo.Number, buildinfo.Previous)
+	return fmt.Errorf("the leader %s runs lockstep %s, which is too old for this client (lockstep %s). Upgrade the cluster to %s or "+
+		"later, or submit the job with the same lockstep release as the leader",
+		leader.GetId(), leader.GetVersion(), buildinfo.Number, buildinfo.Previous)
 }
 
 // printChoices prints the defaults that were chosen when a job was resolved locally. The coordinator cannot report

@@ -44,8 +44,9 @@ func (r *RetrievalReport) Print(out io.Writer) error {
 	}
 	fmt.Fprintf(out, "retrieval: %s, %s\n", display.Count(r.Queries, "query", "queries"), display.Count(r.Documents, "document", "documents"))
 	if r.Tied > 0 {
-		display.Warn(out, fmt.Sprintf("warning: for %s of the queries, a relevant document has exactly the same score as another document, and is ranked below it; "+
-			"remove duplicates, or use a model whose tokenizer can tell the documents apart", display.Thousands(r.Tied)))
+		display.Warn(out, fmt.Sprintf("warning: the metrics may be too low. For %s of the queries, a relevant document has exactly the "+
+			"same score as another document, and ties count against it. Remove duplicates, or use a model "+
+			"whose tokenizer can tell the documents apart", display.Thousands(r.Tied)))
 	}
 	var rows [][]string
 	if r.Before != nil {

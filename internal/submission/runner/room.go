@@ -58,6 +58,7 @@ func warnOfWholeLanes(spec *job.Spec, root string, images int64, warn io.Writer)
 	if bytes <= minCache || images <= int64(spec.Lanes)*shard.WindowFor(bytes/images) || resolve.Data(spec, root).Preshuffle != dataset.PreshuffleNever {
 		return
 	}
-	display.Warn(warn, fmt.Sprintf("lockstep: warning: the images take about %s as shards, and the job fails unless each worker's --shard-cache can hold all the data of its lanes (its parts of the dataset); "+
-		"to cache only a part of each lane at a time, which changes the model's hash, use %s", blobstore.Bytes(bytes), remedy.SetInEdition("preshuffle", true, 11)))
+	display.Warn(warn, fmt.Sprintf("lockstep: warning: the images take about %s once prepared. The job will fail if a worker's share of "+
+		"them does not fit into its --shard-cache. To train with a smaller cache, which changes the model's hash, use %s",
+		blobstore.Bytes(bytes), remedy.SetInEdition("preshuffle", true, 11)))
 }

@@ -284,7 +284,8 @@ func (c *Conn) QueueJob(ctx context.Context, given *jobfile.Job, request *pb.Sub
 // changed.
 func (c *Conn) reportStalePlan(answer *pb.SubmitResponse) {
 	if earlier := c.on.expansion.Earlier; earlier != "" && !answer.GetAttached() {
-		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: %s is a new job, but it reuses the plan that was made for the machines of the earlier job %s; "+
-			"if the cluster has changed since, cancel and delete both jobs, and submit again", answer.GetJobId(), earlier))
+		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: the new job %s reuses the settings that `machines: all` chose for the "+
+			"earlier job %s. If the cluster has changed since then, cancel and delete both jobs, and submit again",
+			answer.GetJobId(), earlier))
 	}
 }

@@ -86,7 +86,8 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 			if u == "never" {
 				request.FileDigests = nil
 				if answer, err = ask(); err == nil {
-					display.Warn(warn, fmt.Sprintf("lockstep: warning: %v; with --upload never, the job trains on the cluster's files", refusal))
+					display.Warn(warn, fmt.Sprintf("lockstep: warning: %v. Because of --upload never, the "+
+						"job trains on the cluster's files instead of yours", refusal))
 				}
 				return answer, err
 			}

@@ -63,7 +63,8 @@ func checkWorkers(spec *job.Spec, workers int) error {
 		return nil
 	}
 	return usererr.Usage(usererr.Hint(
-		fmt.Errorf("--workers %d is less than the job's workers.min, and with arithmetic: fast the model depends on the number of workers", workers),
+		fmt.Errorf("--workers %d is less than the job's workers.min. With arithmetic: fast, fewer workers would train a different model",
+			workers),
 		fmt.Sprintf("use --workers %d, or %s", spec.Workers.Min, remedy.Set("workers.min", workers))))
 }
 
@@ -143,7 +144,7 @@ func (w *waitMonitor) check(j *pb.Job) error {
 		return usererr.Hint(fmt.Errorf("the job needs %s (workers.min), but only %d of %d are running", display.Plural(need, "worker"), alive, len(states)),
 			fmt.Sprintf("workers are usually killed because memory runs out; use fewer of them, with %s", remedy.Set("workers.min", max(alive, 1))))
 	case lacksMemory && time.Since(w.restartedAt) > restartTime:
-		return fmt.Errorf("this machine has too little memory, so the job would keep %s", j.GetReason())
+		return fmt.Errorf("this machine has too little memory to run the job (%s)", j.GetReason())
 	}
 	return nil
 }

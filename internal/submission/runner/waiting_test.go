@@ -39,7 +39,7 @@ func TestWaits(t *testing.T) {
 		want         string
 	}{
 		"other jobs":            {job: &pb.Job{State: waiting, WorkersMin: 2, Reason: "waiting for workers: 2 needed, 0 free, 2 alive"}},
-		"memory":                {job: memory, want: "too little memory, so the job would keep waiting for 4 workers"},
+		"memory":                {job: memory, want: "memory to run the job (waiting for 4 workers)"},
 		"an unneeded worker":    {job: &pb.Job{State: running, WorkersMin: 1}, dead: true},
 		"a worker that returns": {job: &pb.Job{State: waiting, WorkersMin: 2}, dead: true, restarts: 1},
 		"one that dies again":   {job: &pb.Job{State: waiting, WorkersMin: 2}, dead: true, doomed: true, restarts: 1, want: "needs 2 workers (workers.min), but only 1 of 2"},

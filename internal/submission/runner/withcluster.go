@@ -105,7 +105,7 @@ func guard(ctx context.Context, cluster *localcluster.Cluster, config localclust
 			display.Warn(warn, fmt.Sprint("lockstep: warning: ", exit))
 			coordinators, workers := cluster.Alive()
 			if coordinators <= config.Coordinators/2 || workers == 0 && config.Workers > 0 {
-				giveUp(fmt.Errorf("lockstep cannot continue, because it has lost a process that it needs: %w", exit))
+				giveUp(fmt.Errorf("lockstep cannot continue, because too many processes of its local cluster have exited: %w", exit))
 			}
 		}
 	}

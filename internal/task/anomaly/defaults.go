@@ -17,9 +17,13 @@ import (
 // anomalies, which the model must not learn to reconstruct. The model is therefore small, has a robust loss, and trains
 // only briefly. bench/anomalies.py measures the result.
 func complete(ctx context.Context, a *draft.AutoJob) error {
-	if a.Auto.TextEncoder+a.Auto.ImageEncoder != "" || a.Net.Recipe.Kind == "variational_autoencoder" {
-		return nn.Error{Path: "model", Msg: "the default model for anomaly detection supports neither a pretrained encoder nor the recipe " +
-			"variational_autoencoder; remove that setting, or list the layers in model"}
+	if a.Auto.TextEncoder+a.Auto.ImageEncoder != "" {
+		return nn.Error{Path: "model", Msg: "the default model for anomaly detection cannot use a pretrained encoder; remove the " +
+			"encoder, or list the layers in model"}
+	}
+	if a.Net.Recipe.Kind == "variational_autoencoder" {
+		return nn.Error{Path: "model", Msg: "the default model for anomaly detection cannot be trained as a variational_autoencoder; " +
+			"remove the job's recipe field, or list the layers in model"}
 	}
 	if _, err := a.Profile(ctx); err != nil {
 		return err

@@ -35,8 +35,8 @@ func imageData(p *Pinner, e *Entry) error {
 	}
 	switch {
 	case !ok && first:
-		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but %s reads images; use format images, "+
-			"or set the model's from to an input that has an image column", p.Data.Format, e.Model)}
+		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("the format is %s, but %s reads images. Use format images, or set the "+
+			"model's from field to an input that has an image column", p.Data.Format, e.Model)}
 	case !ok:
 		return nil
 	}
@@ -51,9 +51,11 @@ func imageData(p *Pinner, e *Entry) error {
 	}
 	switch side := e.Network.ImageSize; {
 	case first && p.Has(section+"size") && side > 0 && (images.Height != side || images.Width != side):
-		return nn.Error{Path: section + "size", Msg: fmt.Sprintf("is %d x %d, but %s reads only images of %d x %[4]d pixels; remove size", images.Height, images.Width, e.Model, side)}
+		return nn.Error{Path: section + "size", Msg: fmt.Sprintf("the image size is %d x %d, but %s reads only images of %d x %[4]d "+
+			"pixels; remove the size field", images.Height, images.Width, e.Model, side)}
 	case first && p.Has(section+"grey") && images.Grey != fields["grey"]:
-		return nn.Error{Path: section + "grey", Msg: fmt.Sprintf("is %t, but %s expects a different number of color channels; remove grey", images.Grey, e.Model)}
+		return nn.Error{Path: section + "grey", Msg: fmt.Sprintf("grey is %t, but %s expects a different "+
+			"number of color channels; remove the grey field", images.Grey, e.Model)}
 	case images.Normalise:
 		delete(fields, "mean")
 		delete(fields, "std")
@@ -61,7 +63,8 @@ func imageData(p *Pinner, e *Entry) error {
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		path, value := section+name, fields[name]
 		if slices.ContainsFunc(p.Settings, func(s job.Setting) bool { return s.Path == path && !reflect.DeepEqual(s.Value, value) }) {
-			return fmt.Errorf("%s needs %s: %v, but an earlier model in the job needs a different value; set this field in the job to choose one", e.Model, path, value)
+			return fmt.Errorf("the job's pretrained models need different image preprocessing: %s needs %s: %v, and an earlier model "+
+				"needs another value. Set this field in the job to choose one", e.Model, path, value)
 		}
 		p.Set(path, value)
 	}

@@ -49,11 +49,12 @@ func TextOptions(ctx context.Context, p *Pinner, e *Entry) {
 // input.
 func textData(p *Pinner, e *Entry) error {
 	if e.Network.Kind == pretrained.LanguageModel && e.Output == pretrained.Tokens {
-		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but output: tokens needs data.format: language", p.Data.Format)}
+		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("the format is %s, but a model with output: "+
+			"tokens needs data.format: language", p.Data.Format)}
 	}
 	table, ok := p.Data.Options.(*dataset.CSV)
 	if !ok {
-		msg := fmt.Sprintf("is %s, but %s reads the text columns of a table; use format csv", p.Data.Format, e.Model)
+		msg := fmt.Sprintf("the format is %s, but %s reads the text columns of a table; use format csv", p.Data.Format, e.Model)
 		if p.Data.Format == "language" && e.Network.Kind != pretrained.LanguageModel {
 			msg += " with a target. It cannot write answers: that needs a language model, such as hf://HuggingFaceTB/SmolLM2-135M-Instruct"
 		}
@@ -80,7 +81,8 @@ func (p *Pinner) textInput(table *dataset.CSV, e *Entry) (string, error) {
 	case slices.Contains(texts, e.From):
 		return e.From, nil
 	}
-	return "", nn.Error{Path: e.Path + ".from", Msg: fmt.Sprintf("must name one of data.inputs with one or two columns of type text; the inputs that qualify are %v", texts)}
+	return "", nn.Error{Path: e.Path + ".from", Msg: fmt.Sprintf("this field must name the model's text input, which is an entry of "+
+		"data.inputs with one or two columns of type text. The job's text inputs are %v", texts)}
 }
 
 // addTextInput adds an input to data.inputs for a pretrained text model, and returns its name. The input consists of
@@ -92,8 +94,9 @@ func (p *Pinner) addTextInput(table *dataset.CSV, e *Entry) (string, error) {
 		case kind == "text":
 			texts = append(texts, name)
 		case kind != "ignore" && name != table.Target && name != table.Weight && !slices.Contains(table.Targets, name):
-			return "", nn.Error{Path: "data.columns." + name, Msg: fmt.Sprintf("the pretrained model reads only text, "+
-				"and this column is neither text nor the target %q; set its type to ignore, or name it in data.inputs and add layers that read it", table.Target)}
+			return "", nn.Error{Path: "data.columns." + name, Msg: fmt.Sprintf("the pretrained model reads only text, and this column "+
+				"is neither text nor the target %q. Set its type to ignore. To use it, name it in "+
+				"data.inputs and add layers that read it", table.Target)}
 		}
 	}
 	input := cmp.Or(e.From, "tokens")
@@ -123,7 +126,8 @@ func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
 		if other := other.(map[string]any); other["input"] == input && other["model"] == e.Tokenizer {
 			return nil
 		} else if other["input"] == input {
-			return fmt.Errorf("%s already reads the input %s with a different tokenizer; give each model its own column", other["model"], input)
+			return fmt.Errorf("two pretrained models with different tokenizers cannot share an input: %s already reads the input %s. "+
+				"Give each model its own column", other["model"], input)
 		}
 	}
 	t, err := p.Data.Decoding.Tokenizers.Load(e.TokenizerFiles)
@@ -134,7 +138,8 @@ func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
 	if given, ok := p.Value("data.length").(int64); ok {
 		length = int(given)
 		if length > e.Network.MaxLength {
-			return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, e.Model, e.Network.MaxLength)}
+			return nn.Error{Path: "data.length", Msg: fmt.Sprintf("the limit is %d tokens, but %s reads at most %d tokens; lower it",
+				length, e.Model, e.Network.MaxLength)}
 		}
 	}
 	prompt, left := p.promptAndTruncation(e, input, t)

@@ -65,8 +65,8 @@ func complete(ctx context.Context, a *draft.AutoJob) (err error) {
 	first, last := f.setHorizon()
 	heldOut := f.holdOut(last - first + 1)
 	if longest := slices.Max(f.series.Lengths); longest-heldOut <= last {
-		return nn.Error{Path: "data.horizon", Msg: fmt.Sprintf("is %d, but the longest series has only %d rows, of which %d are held out; "+
-			"use a shorter horizon, or provide more rows",
+		return nn.Error{Path: "data.horizon", Msg: fmt.Sprintf("the horizon of %d is too long: the longest series has only %d rows, of "+
+			"which %d are held out. Use a shorter horizon, or provide more rows",
 			last, longest, min(heldOut, longest))}
 	}
 	if f.series.Irregular {

@@ -76,8 +76,8 @@ func holdsChats(ctx context.Context, p *finetune.Pinner) bool {
 
 func languageData(p *finetune.Pinner, e *finetune.Entry) error {
 	if e.Last && e.Output != pretrained.Tokens {
-		return nn.Error{Path: e.Path + ".output", Msg: fmt.Sprintf("is %s, but data of format language train a model to predict tokens; "+
-			"use %s, or use format csv with a target", e.Output, remedy.Set("model.output", "tokens"))}
+		return nn.Error{Path: e.Path + ".output", Msg: fmt.Sprintf("the model's output is %s, but data.format: language needs a model "+
+			"that predicts tokens. Use %s, or use format csv with a target", e.Output, remedy.Set("model.output", "tokens"))}
 	}
 	p.Replace("data.format", "language")
 	p.Replace(e.Path+".from", dataset.LanguageInput)

@@ -26,11 +26,12 @@ func embeddingOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry
 // hard negatives. The model's tokenizer is added for each input.
 func embeddingData(p *finetune.Pinner, e *finetune.Entry) error {
 	if e.Network.Kind == pretrained.ImageModel {
-		return nn.Error{Path: "data", Msg: fmt.Sprintf("no target is set, so the job would train embeddings, "+
-			"but that works only for texts and %s reads images; name the column to predict in data.target", e.Model)}
+		return nn.Error{Path: "data", Msg: fmt.Sprintf("no target is set; name the column to predict in data.target. Only text models "+
+			"can be trained without a target (as embedding models), and %s reads images", e.Model)}
 	}
 	if e.Last && e.Mode == pretrained.Frozen {
-		return nn.Error{Path: e.Path + ".mode", Msg: "is frozen, which leaves nothing to train; set mode to full or lora, or add a dense layer after the model"}
+		return nn.Error{Path: e.Path + ".mode", Msg: "the model is frozen, which leaves nothing to train; set mode to full or lora, or " +
+			"add a dense layer after the model"}
 	}
 	adoptPrompts(p, e)
 	inputs := p.Keys("data.inputs")
@@ -69,8 +70,9 @@ func pairInputs(d *draft.Draft) (inputs []string, byInput map[string][]string, e
 		return table.Columns[name] != "text" && table.Columns[name] != "ignore" && name != table.Weight
 	}
 	if len(texts) < 2 || slices.ContainsFunc(d.Keys("data.columns"), label) {
-		return nil, nil, nn.Error{Path: "data", Msg: "no target is set; name the column to predict in data.target. To train embeddings instead, " +
-			"list only two or more columns of matching texts: " + remedy.Set("data.columns", remedy.Verbatim("{A: text, B: text}"))}
+		return nil, nil, nn.Error{Path: "data", Msg: "no target is set; name the column to predict in data.target. To train embeddings " +
+			"instead, list two or more columns of matching texts and no other columns, as in " +
+			remedy.Set("data.columns", remedy.Verbatim("{A: text, B: text}"))}
 	}
 	negative := func(name string) int { return len(negativeName.FindAllString(name, 1)) }
 	// Move columns that are named like negatives to the end, so that their position cannot make them the positive.

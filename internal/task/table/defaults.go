@@ -96,8 +96,8 @@ func (a *auto) setTable(targets []profile.Column) error {
 
 	inputs := a.paired(a.inputs())
 	if len(inputs) == 0 {
-		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from, because all are targets, constant or identifiers; " +
-			"give at least one column a type, as in " + remedy.Column("NAME", "category") + a.imageRemedy + a.whyIgnored()}
+		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from, because every column is a target, a constant or an " +
+			"identifier. To use a column anyway, give it a type, as in " + remedy.Column("NAME", "category") + a.imageRemedy + a.whyIgnored()}
 	}
 	if err := a.checkEncoders(); err != nil {
 		return err

@@ -137,7 +137,7 @@ func checkNaming(types, inputs object) error {
 	if size <= maxNamingBytes {
 		return nil
 	}
-	return nn.Error{Path: "data.columns", Msg: fmt.Sprintf("the table has too many columns: listing %d of them in the job would take %d KiB, "+
-		"but the limit is %d KiB. Only the numeric or only the categorical columns can go unlisted, so encode the categories as numbers, "+
-		"shorten the column names, or remove columns", len(types), size>>10, maxNamingBytes>>10)}
+	return nn.Error{Path: "data.columns", Msg: fmt.Sprintf("the table has too many columns: listing %d of them in the job would take %d "+
+		"KiB, but the limit is %d KiB. Remove columns, or shorten their names. Or encode the categorical columns as numbers, "+
+		"because a wide table's numeric columns need not be listed", len(types), size>>10, maxNamingBytes>>10)}
 }

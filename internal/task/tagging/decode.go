@@ -45,7 +45,8 @@ func tag(ctx context.Context, net task.Network, names []string, answers []task.P
 			continue
 		}
 		if a.Sentence == nil {
-			return errors.New("cannot tag the records of a prepared dataset, because it does not keep their words; predict from a data file instead")
+			return errors.New("cannot predict tags for a dataset that was already tokenized for training, because it no longer contains " +
+				"the words; predict from a data file instead")
 		}
 		a.Words = make([]answer.Span, len(a.Sentence.Words))
 		for j, w := range a.Sentence.Words {

@@ -66,7 +66,8 @@ func withTaggedFormat(ctx context.Context, spec *job.Spec, root string) (*job.Sp
 	}
 	spec, err := d.Apply()
 	if err != nil {
-		return nil, fmt.Errorf("%s has a tag for each word, so the job is token classification, with data of format tagged:\n%w", d.Data.Train.Path, err)
+		return nil, fmt.Errorf("%s has a tag for each word, so lockstep set up a token classification job "+
+			"(data.format: tagged). That job is not valid:\n%w", d.Data.Train.Path, err)
 	}
 	return spec, nil
 }
@@ -79,8 +80,9 @@ func refuseTagsAsLabels(ctx context.Context, spec *job.Spec, root string) error 
 		return nil
 	}
 	if o := spec.Data.AsTagged(ctx, root); o != nil {
-		return nn.Error{Path: "data.target", Msg: fmt.Sprintf("%q has a tag for each word of %q, which is token classification; "+
-			"use %s, and a pretrained text encoder as the model", o.Target, o.Words, remedy.Set("data.format", "tagged"))}
+		return nn.Error{Path: "data.target", Msg: fmt.Sprintf("the target %q has a tag for each word of %q, so this job is token "+
+			"classification. Use %s, and choose a pretrained text encoder as the model",
+			o.Target, o.Words, remedy.Set("data.format", "tagged"))}
 	}
 	return nil
 }
@@ -88,8 +90,8 @@ func refuseTagsAsLabels(ctx context.Context, spec *job.Spec, root string) error 
 // complete chooses the model and the test split for a token classification job with "model: auto".
 func complete(_ context.Context, a *draft.AutoJob) error {
 	if a.Auto.TextEncoder == "" || a.Auto.ImageEncoder != "" {
-		return nn.Error{Path: "model", Msg: "the data have a tag for each word, and token classification needs a pretrained text encoder and no image " +
-			"encoder; set the model to an encoder such as hf://google-bert/bert-base-cased" +
+		return nn.Error{Path: "model", Msg: "the data have a tag for each word (token classification), so the model must be a " +
+			"pretrained text encoder, without an image encoder. Set the model to one such as hf://google-bert/bert-base-cased" +
 			remedy.OnCommandLine("name it with --model")}
 	}
 	a.Set("data.test", object{"fraction": a.Defaults().TestFraction})
@@ -115,8 +117,8 @@ func taggingOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry) 
 
 func taggingData(p *finetune.Pinner, e *finetune.Entry) error {
 	if e.Output == pretrained.Labels && !finetune.HasHead(e.Folder.Config, tokenClassifier) {
-		return nn.Error{Path: e.Path + ".output", Msg: fmt.Sprintf("is labels, but %s was not published with a head for token classification; "+
-			"set output to head to train a new one", e.Model)}
+		return nn.Error{Path: e.Path + ".output", Msg: fmt.Sprintf("output: labels needs a model that was published with a head for "+
+			"token classification, and %s has none. Set output to head to train a new one", e.Model)}
 	}
 	if e.Output == pretrained.Labels {
 		p.Set("data.tags", finetune.OutputNames(e.Folder.Config))

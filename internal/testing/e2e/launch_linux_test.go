@@ -217,7 +217,7 @@ func TestLaunchWithAddressAndSecret(t *testing.T) {
 	const secret = "the secret of this launch"
 
 	pods := []command{pod(0, secret, "4m"), pod(1, secret, "4m")}
-	pod(2, "the guess of another user", "3s").ends(1, "has not reached the first rank")
+	pod(2, "the guess of another user", "3s").ends(1, "could not connect to rank 0")
 	pods = append(pods, pod(2, secret, "4m"))
 	pods[0].prints(`on 3 workers(?s:.*)epoch +1/`).signal(syscall.SIGTERM).ends(143)
 
@@ -238,7 +238,7 @@ func TestLaunchStartsWithoutLateRanksAndLeavesNothingIfKilled(t *testing.T) {
 	first := rank(0, "1s").prints(`starting without rank 1(?s:.*)on 1 worker`)
 	late := rank(1, "4m")
 	first.prints("on 2 workers").signal(syscall.SIGKILL).ends(-1)
-	late.ends(1, "the connection to the first rank is lost")
+	late.ends(1, "lost the connection to the machine")
 	s.awaitNoProcess()
 }
 

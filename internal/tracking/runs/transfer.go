@@ -137,7 +137,8 @@ func (s Store) ExportTensorBoard(id, dir string) error {
 		return fmt.Errorf("run %s has no TensorBoard files", id)
 	}
 	if _, err := to.read(id); err == nil {
-		return fmt.Errorf("%s is a folder of runs, which TensorBoard can read as it is: export to another folder", dir)
+		return fmt.Errorf("cannot export to %s, because it is a folder of runs that already contains this run. Point TensorBoard at it "+
+			"directly, or export to another folder", dir)
 	}
 
 	r, err := s.read(id)

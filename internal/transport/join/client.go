@@ -120,7 +120,8 @@ func (r Request) call(ctx context.Context, address string, request *pb.JoinReque
 	case err == nil:
 		return got, nil
 	case cause != nil && errors.As(*cause, new(x509.HostnameError)):
-		return nil, fmt.Errorf("%w: use one of the host names in the coordinator's certificate, or add this name with the coordinator's --advertise (the coordinator daemon also has --http-hosts)", *cause)
+		return nil, fmt.Errorf("%w. Connect with a host name that the certificate lists, or start the coordinator with this name in "+
+			"--advertise (or in --http-hosts of the coordinator daemon)", *cause)
 	case cause != nil && strings.Contains((*cause).Error(), secure.NotYetValid):
 		return nil, fmt.Errorf("%w: %s", *cause, secure.CheckClocks)
 	case cause != nil:

@@ -128,7 +128,8 @@ func (id *Identity) Check(now time.Time) error {
 	case ends.Equal(secure.Unusable):
 		return fmt.Errorf("the certificate of %s in %s is damaged or cannot be read: %s", r.Name, id.dir, r.rejoinAdvice(r.Coordinators...))
 	case ends.Before(now):
-		return fmt.Errorf("the certificate of %s expired on %s, because it was not used in time to be renewed automatically: %s", r.Name, ends.Format(time.DateOnly), r.rejoinAdvice(r.Coordinators...))
+		return fmt.Errorf("the certificate of %s expired on %s, because certificates are renewed only while they are in use: %s",
+			r.Name, ends.Format(time.DateOnly), r.rejoinAdvice(r.Coordinators...))
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func PortError(address string) error {
 	if !ok || uid == os.Geteuid() {
 		return nil
 	}
-	return fmt.Errorf("a program of %s already listens at %s: %s", describe(uid), address, ownCluster)
+	return fmt.Errorf("a program run by %s already listens at %s: %s", describe(uid), address, ownCluster)
 }
 
 func describe(uid int) string {

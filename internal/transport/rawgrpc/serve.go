@@ -114,7 +114,8 @@ func (r *Request) handshake(method string) (metadata.MD, error) {
 	case h == nil:
 		return nil, fmt.Errorf("%w: data arrived before the headers", ErrProtocol)
 	case h.PseudoValue("path") != method:
-		return nil, status.Errorf(codes.Unimplemented, "this connection serves %s, not %q", method, h.PseudoValue("path"))
+		return nil, status.Errorf(codes.Unimplemented, "the gRPC method %q is not available on this connection, which serves only %s",
+			h.PseudoValue("path"), method)
 	}
 	md := metadataOf(h)
 	if kind := strings.Join(md.Get("content-type"), ","); !strings.HasPrefix(kind, contentType) {

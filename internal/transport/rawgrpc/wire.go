@@ -12,7 +12,8 @@ import (
 )
 
 // ErrProtocol means that the peer sent something that is not valid in the subset of gRPC that this package implements.
-var ErrProtocol = errors.New("the other machine sent invalid gRPC traffic, so it may run another release of lockstep, or a proxy may be altering the connection")
+var ErrProtocol = errors.New("the other machine sent invalid gRPC traffic (check that it runs the same lockstep release, and that no " +
+	"proxy alters the connection)")
 
 // Protocol constants. All sizes are in bytes.
 const (

@@ -48,7 +48,8 @@ func OpenAuthority(dir string) (*Authority, error) {
 	certs, err := os.ReadFile(filepath.Join(dir, caCert))
 	key, keyErr := os.ReadFile(filepath.Join(dir, caKey))
 	if err = errors.Join(err, keyErr); errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no certificate authority in %s: copy the cluster's %s and %s there; only for a new cluster, create them with `lockstep certs`: %w", dir, caCert, caKey, fs.ErrNotExist)
+		return nil, fmt.Errorf("there is no certificate authority in %s. Copy the cluster's %s and %s there. If this is a new cluster, "+
+			"create them with `lockstep certs` (%w)", dir, caCert, caKey, fs.ErrNotExist)
 	} else if err != nil {
 		return nil, fmt.Errorf("cannot read the certificate authority in %s: %w", dir, err)
 	}

@@ -58,7 +58,7 @@ func (s *Session) Run(ctx context.Context) error {
 		case welcomed:
 			pause = backoff{first: min(max(backoffMin, s.spread/8), backoffMax), limit: min(max(backoffMax, s.spread/2), MaxBusyBackoff)}
 			clear(logged)
-			s.Log.Warn("the session with the coordinator ended", zap.String("coordinator", address), zap.Error(err))
+			s.Log.Warn("lost the connection to the coordinator; reconnecting", zap.String("coordinator", address), zap.Error(err))
 			if hinted && s.Coordinators[(i+1)%len(s.Coordinators)] == address {
 				// Skip the address of the leader that was just lost. If its machine is gone, a second attempt could
 				// take longer than a new leader waits for this worker.
@@ -123,7 +123,8 @@ func (s *Session) attemptWhileBusy(ctx context.Context, address string, open con
 	pause := backoff{first: backoffMax, limit: MaxBusyBackoff}
 	for n := 1; ; n++ {
 		if s.hung() {
-			return false, errors.New("this worker has stopped making progress, so it stays disconnected from the cluster until its work continues")
+			return false, errors.New("this worker has stopped making progress; it will reconnect to the " +
+				"cluster by itself once it makes progress again")
 		}
 		conn, err := open.take(address, s.Dial)
 		if err != nil {

@@ -156,7 +156,7 @@ func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address st
 		defer late.Stop()
 		return true, <-received
 	}
-	cancel(errors.New("the connection to the coordinator accepts no more messages"))
+	cancel(errors.New("cannot send to the coordinator, because the connection is closed"))
 	return true, <-received
 }
 

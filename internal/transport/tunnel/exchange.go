@@ -79,7 +79,8 @@ func (x *Exchange) Expect(ticket string) (answer <-chan net.Conn, done func()) {
 func (x *Exchange) Answer(s pb.Tunnels_AnswerServer) error {
 	far := x.connect(RequestOf(s.Context()).Ticket)
 	if far == nil {
-		return status.Error(codes.NotFound, "this node no longer expects the connection that the leader is relaying; the request may have timed out")
+		return status.Error(codes.NotFound, "a connection that the leader relays between two machines arrived too late: this node no "+
+			"longer expects it, probably because the request timed out")
 	}
 	return x.Serve(s, far)
 }

@@ -98,7 +98,8 @@ func Update(path string, source []byte, settings map[string][]string) ([]byte, e
 		return !changed && !slices.ContainsFunc(now, func(n setting) bool { return n.key == s.key })
 	}
 	if err != nil || slices.ContainsFunc(old, lost) {
-		return nil, fmt.Errorf("%s cannot be updated: write each of its settings on a line of its own", path)
+		return nil, fmt.Errorf("%s cannot be updated automatically; rewrite it with each setting on a line of its own, and try again",
+			path)
 	}
 	return []byte(text.String()), nil
 }

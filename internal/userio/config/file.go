@@ -101,7 +101,8 @@ func scalar(n ast.Node) (string, error) {
 	case *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode:
 		return text(n), nil
 	}
-	return "", fmt.Errorf("expected a plain value, a list of them or name: value pairs, got %s", strings.ToLower(n.Type().String()))
+	return "", fmt.Errorf("expected a plain value, a list of values, or `name: value` pairs, but got a YAML %s",
+		strings.ToLower(n.Type().String()))
 }
 
 func text(n ast.Node) string { return n.GetToken().Value }

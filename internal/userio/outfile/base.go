@@ -34,7 +34,8 @@ func (d deltas) Download(ctx context.Context, id string, w io.Writer) error {
 }
 
 func errOwnBase(path string) error {
-	return usererr.Usage(fmt.Errorf("%s holds the frozen base weights that the new model needs, so it must not be overwritten: name another file with --out, or leave out --without-base", path))
+	return usererr.Usage(fmt.Errorf("cannot overwrite %s: it holds the frozen base weights, which a model saved with --without-base "+
+		"still needs. Name another file with --out, or leave out --without-base", path))
 }
 
 // CheckBase returns an error if the output path is one of the model's base weight files. A model that is written with

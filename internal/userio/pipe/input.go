@@ -63,7 +63,8 @@ func Read(from io.Reader, f Feeder, stops chan<- bool) Ending {
 			continue
 		}
 		if _, err := fmt.Sscanf(line, "batch %d %d\n", &step, &size); err != nil || step < 0 || size < 0 || size > batchfile.MaxBytes {
-			f.Fail(fmt.Errorf("the Python package sent %.60q, which is not the header of a batch of at most %d GiB; the package and the lockstep executable must be of the same release",
+			f.Fail(fmt.Errorf("the Python package sent %.60q instead of a valid batch header. Check that the package and the lockstep "+
+				"executable are of the same release, and that a batch takes at most %d GiB",
 				line, batchfile.MaxBytes>>30))
 			_, _ = io.Copy(io.Discard, in) // Drain the input, so that the parent's data loader does not block while writing.
 			return Left

@@ -134,7 +134,8 @@ func (p *previous) closeAndPreserve(next *archive, out io.Writer) error {
 			continue
 		}
 		if err := atomicfile.Rename(p.path, kept); err != nil {
-			return fmt.Errorf("%s, and it could not be renamed to keep it; choose another file name: %w", why, err)
+			return fmt.Errorf("cannot replace the existing backup file: %s, and renaming it to keep it "+
+				"failed. Choose another file name: %w", why, err)
 		}
 		fmt.Fprintf(out, "%s, so it is kept as %s\n", why, kept)
 		return nil

@@ -115,7 +115,8 @@ func leftOut(path string, ids []string) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	return usererr.Hint(fmt.Errorf("did not restore %s of the backup (%s), because deleted jobs are not restored into a cluster that has other jobs", display.Plural(len(ids), "job"), suggest.Shortened(ids)),
+	return usererr.Hint(fmt.Errorf("did not restore %s of the backup (%s). Deleted jobs can be restored only "+
+		"into a cluster that has no other jobs", display.Plural(len(ids), "job"), suggest.Shortened(ids)),
 		fmt.Sprintf("`unzip %s %s` extracts a model from the backup; to get the jobs back too, restore into a new cluster", path, modelName(backupfile.Job{ID: ids[0]})))
 }
 

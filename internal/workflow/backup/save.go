@@ -92,7 +92,9 @@ func Save(ctx context.Context, c *client.Client, out io.Writer, path string, mod
 		fmt.Fprintf(out, "the backup lacks the optimizer's state of %s, which no running coordinator has; the models do not need it\n", suggest.Shortened(a.withoutOptimizer))
 	}
 	if lacking := a.index.Incomplete; len(lacking) > 0 {
-		a.problems = append(a.problems, fmt.Errorf("the backup lacks the job files of %s, which no running coordinator has: start the other coordinators, restore an older backup, or download the models of those jobs and then delete the jobs", suggest.Shortened(lacking)))
+		a.problems = append(a.problems, fmt.Errorf("the backup lacks the job files of %s, because no running coordinator has them. "+
+			"Start the other coordinators, or restore an older backup. If neither is possible, download "+
+			"the models of those jobs and delete the jobs", suggest.Shortened(lacking)))
 	}
 	return errors.Join(append(a.problems, err)...)
 }

@@ -153,7 +153,7 @@ func commandQueries(from, to int, negatives bool) func([][]byte) ([]byte, error)
 			}
 		}
 		if len(rows) < to {
-			return nil, fmt.Errorf("the download has only %d short commands, but the example needs %d", len(rows), to)
+			return nil, fmt.Errorf("the downloaded dataset has too few usable rows: it has %d, but the example needs %d", len(rows), to)
 		}
 		shuffle(rows)
 		rows = rows[from:to]

@@ -75,7 +75,8 @@ func (r *Report) Err() error {
 	if r.HashesAgree || !r.Exact {
 		return nil
 	}
-	return fmt.Errorf("the trials gave different model hashes, so either a worker computes wrong results or the data have changed; to find such a worker, submit the job with %s", remedy.Set("workers.verify", 1))
+	return fmt.Errorf("the trials gave different model hashes, but they should be identical. Either the data have changed, or a worker "+
+		"computes wrong results. To find such a worker, submit the job with %s", remedy.Set("workers.verify", 1))
 }
 
 // Run benchmarks the job in the given file. If it returns an error, the report still contains the trials that finished.

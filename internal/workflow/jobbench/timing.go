@@ -112,7 +112,8 @@ func timingOf(j *pb.Job, round int64, workers []workerTimeline) (Timing, error) 
 	// If a timeline has no complete round, fall back to the mean over the whole job. The bottleneck is then unknown.
 	if from > steps || len(workers) == 0 {
 		if seconds <= 0 {
-			return Timing{}, errors.New("the trial was interrupted, and its workers recorded no step timings; measure when the cluster is idle")
+			return Timing{}, errors.New("the benchmark's trial job was interrupted, and its workers recorded " +
+				"no step timings; measure when the cluster is idle")
 		}
 		return Timing{StepSeconds: seconds / float64(steps), Limit: Unknown}, nil
 	}

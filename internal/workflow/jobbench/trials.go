@@ -27,7 +27,7 @@ const (
 	commitDelay = time.Second
 )
 
-var errNoWorkers = errors.New("the trial did not get its workers")
+var errNoWorkers = errors.New("the benchmark's trial job did not get its workers")
 
 // trials runs the jobs of one benchmark.
 type trials struct {

@@ -51,7 +51,7 @@ func (f *first) gather(ctx context.Context) error {
 		return err
 	}
 	if len(f.roster.present()) == 0 {
-		return fmt.Errorf("no machine was ready within %s; --wait allows more time", f.Wait)
+		return fmt.Errorf("no machine was ready within %s; raise --wait to allow more time", f.Wait)
 	}
 	if len(f.roster.missing()) > 0 {
 		f.log.Printf("warning: starting without %s, which can still join later", f.describeMissing())

@@ -46,7 +46,8 @@ func (f *first) abortIfStuck(ctx context.Context) {
 			case stuckSince[id].IsZero():
 				stuckSince[id] = time.Now()
 			case time.Since(stuckSince[id]) > f.Wait:
-				f.abort(fmt.Errorf("job %s has been unable to run for %s (%s); start the same command on more or larger machines", id, f.Wait, job.GetReason()))
+				f.abort(fmt.Errorf("job %s has been unable to run for %s (%s); start the same command on more "+
+					"machines, or on machines with more memory", id, f.Wait, job.GetReason()))
 				return
 			}
 		}
@@ -92,7 +93,8 @@ func (f *first) saveModel(ctx context.Context, id string) error {
 	defer giveUp(nil)
 	job, err := runner.Follow(following, f.client, id, func(job *pb.Job, _ []*pb.StepPoint) {
 		if job.GetWait().GetClientLost() {
-			giveUp(fmt.Errorf("%s needs the script that has submitted it, which has ended; make the command wait for that script", id))
+			giveUp(fmt.Errorf("%s cannot continue, because the script that submitted it has exited, and the job needs its data loader "+
+				"or callbacks. If your command starts the script in the background, make it wait until the script has finished", id))
 		}
 	})
 	if err != nil {

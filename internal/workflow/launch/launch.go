@@ -106,9 +106,11 @@ func (c Config) Validate() error {
 	case task.Ranks < 1:
 		errs = append(errs, errors.New("Kubernetes does not tell a pod how many others there are: add --ranks N, where N is the Job's number of completions"))
 	case task.Rank >= task.Ranks:
-		errs = append(errs, fmt.Errorf("this task has rank %d, but the number of ranks is %d: --ranks must equal the number of tasks", task.Rank, task.Ranks))
+		errs = append(errs, fmt.Errorf("this task has rank %d, which is too high for %d ranks; set --ranks to "+
+			"the number of tasks that the launcher starts", task.Rank, task.Ranks))
 	case len(c.Hosts) > 0 && task.Ranks > 1:
-		errs = append(errs, fmt.Errorf("--hosts starts the machines itself, but a launcher has started this command %d times: use either --hosts or the launcher", task.Ranks))
+		errs = append(errs, fmt.Errorf("--hosts cannot be used under a launcher such as srun or mpirun, which has already started this "+
+			"command %d times; remove --hosts, or run the command without the launcher", task.Ranks))
 	}
 
 	if slices.Contains(c.Hosts, "") {
@@ -120,13 +122,15 @@ func (c Config) Validate() error {
 		}
 	}
 	if len(c.Hosts) > 0 && c.Address != "" {
-		errs = append(errs, errors.New("--address cannot be combined with --hosts, whose machines reach this one through ssh"))
+		errs = append(errs, errors.New("--address cannot be combined with --hosts, because those hosts "+
+			"connect through ssh; remove --address"))
 	}
 	if c.Secret != "" && len(c.Secret) < minSecret {
 		errs = append(errs, fmt.Errorf("%s is too easy to guess: it needs at least %d characters, such as the output of `openssl rand -hex 16`", SecretVariable, minSecret))
 	}
 	if c.Secret != "" && c.Address == "" && c.Task.Ranks > 1 {
-		errs = append(errs, fmt.Errorf("%s needs --address, the name or IP address of the first rank's machine", SecretVariable))
+		errs = append(errs, fmt.Errorf("%s needs --address as well; give the name or IP address of the machine that runs rank 0",
+			SecretVariable))
 	}
 
 	_, port, err := c.firstAddress()

@@ -25,7 +25,7 @@ func TestValidate(t *testing.T) {
 		" ":                      func(c *Config) { c.Secret, c.Address = secret, "[::1]:7000" },
 		"add --ranks":            func(c *Config) { c.Task.Ranks = 0 },
 		"has rank 3":             func(c *Config) { c.Task.Rank = 3 },
-		"use either --hosts":     func(c *Config) { c.Hosts = []string{"a"} },
+		"remove --hosts":         func(c *Config) { c.Hosts = []string{"a"} },
 		"empty name":             func(c *Config) { c.Hosts, c.Task.Ranks = []string{"a", ""}, 1 },
 		"write ssh://a:22":       func(c *Config) { c.Hosts, c.Task.Ranks = []string{"a:22"}, 1 },
 		"  ":                     func(c *Config) { c.Hosts, c.Task.Ranks = []string{"ssh://me@a:22", "me@b", "fd00::1"}, 1 },

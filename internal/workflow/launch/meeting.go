@@ -32,7 +32,7 @@ const (
 
 // errNoInvitation means that the first rank has not written its invitation file yet, or has removed it at the end of the
 // launch.
-var errNoInvitation = errors.New("the first rank has not written its address")
+var errNoInvitation = errors.New("rank 0 has not written its address")
 
 // invitation is the content of a file that tells the other ranks where to find the first rank. The first rank writes it
 // to the shared folder.
@@ -86,7 +86,7 @@ func (i invitation) publish(path string) error {
 		return err
 	}
 	if info, err := os.Stat(path); err == nil && othersCanRead(info) {
-		return fmt.Errorf("other users can read every file in %s, so it cannot hold the secret of this launch\n"+
+		return fmt.Errorf("other users can read every file in %s, so lockstep cannot store the cluster's secret there\n"+
 			"  if it is an SMB share, such as Azure Files, give it the mount options uid=%d,file_mode=0600,dir_mode=0700\n"+
 			"  otherwise name another shared folder with --state-dir, or use --address and %s", filepath.Dir(path), os.Getuid(), SecretVariable)
 	}
@@ -127,16 +127,18 @@ func (f *finder) find(ctx context.Context, dial dialFunc, patience time.Duration
 		case errors.Is(err, errForeign):
 			return nil, "", err
 		case f.found && errors.Is(err, errNoInvitation) && !f.config.Task.Restarts:
-			return nil, "", fmt.Errorf("the launch has ended while rank %d was disconnected; the output of the first rank has its result", f.config.Task.Rank)
+			return nil, "", fmt.Errorf("the launch has ended while rank %d was disconnected; see the output of rank 0 for the result",
+				f.config.Task.Rank)
 		case f.found && isOutage(err):
 			began = time.Now()
 		case waited > patience && f.found:
-			return nil, "", fmt.Errorf("the first rank has refused connections from rank %d for %s, so it has probably been killed; start the same command again to continue", f.config.Task.Rank, patience)
+			return nil, "", fmt.Errorf("rank 0 has probably been killed: it has refused connections from rank %d for %s. Start the same "+
+				"command again to continue", f.config.Task.Rank, patience)
 		case waited > patience:
-			return nil, "", fmt.Errorf("rank %d has not reached the first rank within %s: %w", f.config.Task.Rank, patience, err)
+			return nil, "", fmt.Errorf("rank %d could not connect to rank 0 within %s: %w", f.config.Task.Rank, patience, err)
 		// The error suggests changing the settings. Do not print it if the same settings have already worked once.
 		case waited > reportAfter && !reported && !f.found:
-			log.Printf("rank %d is waiting for the first rank: %v", f.config.Task.Rank, err)
+			log.Printf("rank %d is waiting for rank 0: %v", f.config.Task.Rank, err)
 			reported = true
 		}
 
@@ -177,10 +179,12 @@ func (f *finder) dial(ctx context.Context) (net.Conn, string, error) {
 	defer cancel()
 	conn, err := (&tls.Dialer{Config: config()}).DialContext(ctx, "tcp", invited.Address)
 	if _, wrongKey := errors.AsType[*tls.CertificateVerificationError](err); wrongKey {
-		return nil, "", fmt.Errorf("another launch answers at %s, or the ranks differ in %s or --address: %w", invited.Address, SecretVariable, err)
+		return nil, "", fmt.Errorf("the process at %s has the wrong certificate. Check that all ranks use the same %s and --address, "+
+			"and that no other `lockstep run` uses that port (%w)", invited.Address, SecretVariable, err)
 	}
 	if err != nil {
-		return nil, "", fmt.Errorf("%w; choose another address of the first rank with --address, or ports that the firewall allows with --first-port", err)
+		return nil, "", fmt.Errorf("%w. Give a reachable address of rank 0 with --address. If a firewall "+
+			"blocks the port, choose other ports with --first-port", err)
 	}
 	host, _, _ := net.SplitHostPort(invited.Address) // Ignore the error, because dialing this address has succeeded.
 	return conn, host, nil
@@ -202,7 +206,8 @@ func (f *finder) invitation() (invited invitation, err error) {
 	}
 	file, err := os.Open(c.invitationPath())
 	if errors.Is(err, fs.ErrNotExist) {
-		return invited, fmt.Errorf("%w in %s; all ranks must run the same command, and must either share a folder (--state-dir) or be given --address and %s", errNoInvitation, c.Dir, SecretVariable)
+		return invited, fmt.Errorf("%w in %s. Check that all ranks run the same command and share that folder (--state-dir). Without a "+
+			"shared folder, set --address and %s", errNoInvitation, c.Dir, SecretVariable)
 	}
 	if err != nil {
 		return invited, err

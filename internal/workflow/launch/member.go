@@ -30,7 +30,7 @@ const restartPatience = time.Hour
 
 // errLinkLost means that the connection to the first rank was closed before an end message arrived. The member may try
 // to reconnect.
-var errLinkLost = errors.New("the connection to the first rank is lost")
+var errLinkLost = errors.New("lost the connection to the machine that runs the coordinator")
 
 // runMember implements [Run] for all ranks except the first.
 func runMember(ctx context.Context, c Config) (int, error) {
@@ -63,7 +63,8 @@ func runMember(ctx context.Context, c Config) (int, error) {
 		default:
 			// Only the first rank may report a failure. If a member exited first, Kubernetes would fail the Job and
 			// delete the first pod, whose log has the reason.
-			log.Printf("rank %d: the first rank has ended with code %d; waiting for its replacement, or for the end of the Job", c.Task.Rank, ending.Code)
+			log.Printf("rank %d: rank 0 has ended with code %d; waiting for Kubernetes to replace it or to end the Job",
+				c.Task.Rank, ending.Code)
 		}
 
 		if c.Task.Restarts {

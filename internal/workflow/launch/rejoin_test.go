@@ -36,7 +36,7 @@ func TestRankRejoinsWhileTheFirstMayLive(t *testing.T) {
 		{name: "a launch that has ended", failure: errNoInvitation, lasts: time.Second, want: "the launch has ended"},
 		{name: "a first pod that is replaced", failure: errNoInvitation, lasts: time.Minute, restart: true},
 		{name: "a first rank that starts late", failure: errNoInvitation, lasts: time.Minute, newRank: true},
-		{name: "a wrong address", failure: unreachable, lasts: 2 * patience, newRank: true, want: "has not reached the first rank"},
+		{name: "a wrong address", failure: unreachable, lasts: 2 * patience, newRank: true, want: "could not connect to rank 0"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			repaired := time.Now().Add(c.lasts)

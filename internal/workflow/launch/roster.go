@@ -91,7 +91,7 @@ func (r *roster) enroll(m *enrolled) {
 		_ = l.send(order{End: &end{Refusal: fmt.Sprintf(format, args...)}})
 	}
 	if m.Version != linkVersion {
-		refuse(m.link, "%s runs a different release of lockstep than the first rank: install the same one on all machines", m.Host)
+		refuse(m.link, "%s runs a different release of lockstep than the coordinator: install the same one on all machines", m.Host)
 		return
 	}
 	if m.Launch != r.launch {
@@ -99,7 +99,7 @@ func (r *roster) enroll(m *enrolled) {
 		return
 	}
 	if m.Rank < 0 || m.Rank >= r.ranks {
-		refuse(m.link, "this task has rank %d, but the first rank counts only %d ranks: give all the same --ranks", m.Rank, r.ranks)
+		refuse(m.link, "this task has rank %d, but rank 0 expects only %d ranks: use the same --ranks for all tasks", m.Rank, r.ranks)
 		return
 	}
 

@@ -34,10 +34,12 @@ func (s *Scales) unseen() float64 { return 0.5 / float64(max(s.Rows, 100)+1) }
 // defaults.
 func (d *Detector) SetScales(s Scales) error {
 	if len(s.Features) != d.width || !(s.Error > 0 && slices.Min(s.Features) > 0) {
-		return errors.New("the stored scales for anomaly scores do not match the model's columns")
+		return errors.New("the model file is damaged: the statistics that scale its anomaly scores do not match its columns. Restore " +
+			"the file, or train the model again")
 	}
 	if s.Sample != nil && !s.Sample.fits(d.width) {
-		return errors.New("the stored sample for anomaly scores does not match the model's columns")
+		return errors.New("the model file is damaged: the sample rows that it uses for anomaly scores do not match its columns. Restore " +
+			"the file, or train the model again")
 	}
 	d.scales = s
 	return nil

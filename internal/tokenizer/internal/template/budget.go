@@ -57,7 +57,8 @@ func (b *budget) functions() map[string]jinja.Value {
 func (b *budget) spend(op string, cost float64) error {
 	b.left -= cost + itemCost
 	if !(b.left >= 0) && b.err == nil {
-		b.err = fmt.Errorf("%w: it needs too much time or memory, at %q; it may have a huge loop, a huge value or one that contains itself", ErrLimit, op)
+		b.err = fmt.Errorf("%w: it needs too much time or memory (stopped at %q). Look for a huge loop, a "+
+			"huge value, or a value that contains itself", ErrLimit, op)
 	}
 	return b.err
 }

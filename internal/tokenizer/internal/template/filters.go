@@ -15,9 +15,12 @@ func (b *budget) dictSort(args []jinja.Value, named keywords) (jinja.Value, erro
 	if b.legacy {
 		args, named = args[:1], keywords{"case_sensitive": jinja.NewBool(true), "reverse": named["reverse"]}
 	}
-	if by, ok := named["by"]; len(args) > 2 || ok && (!by.IsString() || by.AsString() != "key") {
-		return jinja.None(), errors.New("the template calls the dictsort filter with arguments that lockstep does not support. " +
-			"It can sort only by key, and by and reverse must be keyword arguments, as in dictsort(reverse=true)")
+	if len(args) > 2 {
+		return jinja.None(), errors.New("the template passes too many positional arguments to the dictsort filter; " +
+			"use keyword arguments, as in dictsort(reverse=true)")
+	}
+	if by, ok := named["by"]; ok && (!by.IsString() || by.AsString() != "key") {
+		return jinja.None(), errors.New(`the template calls the dictsort filter with an unsupported sort order; lockstep supports only by="key"`)
 	}
 	if !args[0].IsDict() {
 		return jinja.NewList(nil), nil
