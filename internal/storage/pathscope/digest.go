@@ -80,7 +80,7 @@ func (s *Scope) Verify(ctx context.Context, path string) error {
 }
 
 func errChanged(path string) error {
-	return fmt.Errorf("%s has changed since it was hashed, so this copy of the uploaded file is damaged. Check this machine's disk and "+
+	return fmt.Errorf("%s has changed since it was hashed, so it was modified or is damaged. Check this machine's disk and "+
 		"memory, then submit or resume the job again", path)
 }
 
