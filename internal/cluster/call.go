@@ -104,8 +104,8 @@ func (o *Attach) apply(s *State, c Command) (string, error) {
 		if o.RequestID != "" && slices.ContainsFunc(s.recent, func(other *Job) bool { return other.RequestID == o.RequestID && other.ID != j.ID }) {
 			return fmt.Errorf("%w: request id %.100q belongs to another job: use a new request id, or an empty one", ErrInvalid, o.RequestID)
 		}
-		if o.MinWorkers < 1 || o.MinWorkers > min(o.MaxWorkers, j.Lanes) {
-			return fmt.Errorf("%w: workers.min is %d, but it must be at least 1, and at most workers.max (%d) and the number of lanes (%d)", ErrInvalid, o.MinWorkers, o.MaxWorkers, j.Lanes)
+		if err := checkMinWorkers(o.MinWorkers, o.MaxWorkers, j.Lanes); err != nil {
+			return err
 		}
 		if err := s.admitsWorkers(j.Owner, o.MinWorkers); err != nil && o.MinWorkers > j.MinWorkers && !j.Phase.Ended() {
 			return err
@@ -164,7 +164,8 @@ func (*RestoreLease) logVersion() uint32 { return callsVersion }
 func (o *RestoreLease) apply(s *State, _ Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if o.Lease >= 1<<63 { // Reject huge values, so that the higher leases of later clients cannot overflow.
-			return fmt.Errorf("%w: the client claims to control the job with the lease number %d, which the cluster never issued", ErrInvalid, o.Lease)
+			return fmt.Errorf("%w: the client cannot take control of the job, because its lease number %d was not issued by this cluster",
+				ErrInvalid, o.Lease)
 		}
 		if o.Lease > j.Call.Lease {
 			j.Call.Lease, j.RequestID = o.Lease, ""

@@ -181,8 +181,11 @@ func (o *SeekFeed) apply(s *State, c Command) (string, error) {
 		if err := j.current(o.Generation); err != nil {
 			return err
 		}
-		if !j.Fed || o.Step < 0 {
-			return fmt.Errorf("%w: the job does not accept a batch for step %d from a client", ErrInvalid, o.Step)
+		if !j.Fed {
+			return fmt.Errorf("%w: cannot request the batch of step %d from a client, because this job reads its own data", ErrInvalid, o.Step)
+		}
+		if o.Step < 0 {
+			return fmt.Errorf("%w: cannot request the batch of step %d from the client, because the step is negative", ErrInvalid, o.Step)
 		}
 
 		if !j.Feed.Reaches(o.Step) {
@@ -225,7 +228,7 @@ func (o *AppendFeed) apply(s *State, _ Command) (string, error) {
 			return fmt.Errorf("%w: the uploaded shard contains no batches", ErrInvalid)
 		}
 		if !f.Open || o.Shard.First != f.Next || len(f.Shards) >= maxFeedShards {
-			return fmt.Errorf("%w: the job is not expecting the batch of step %d now", ErrStale, o.Shard.First)
+			return fmt.Errorf("%w: the client uploaded the batch of step %d, but the job is not waiting for that batch now", ErrStale, o.Shard.First)
 		}
 
 		f.Shards = append(slices.Clip(f.Shards), o.Shard)

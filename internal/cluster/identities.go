@@ -83,7 +83,8 @@ func (*PutIdentity) kind() string { return "put_identity" }
 func (o *PutIdentity) apply(s *State, c Command) (string, error) {
 	id := Identity{Name: o.Identity.Name, Role: o.Identity.Role}
 	if id.Name == "" || id.Role == "" {
-		return "", fmt.Errorf("%w: the request to record a certificate's holder lacks the name or the role", ErrInvalid)
+		return "", fmt.Errorf("%w: cannot register a certificate without both a name and a role (name %.100q, role %.100q)",
+			ErrInvalid, id.Name, id.Role)
 	}
 	all, expired := make([]Identity, 0, len(s.identities)+1), map[string]bool{}
 	for _, known := range s.identities {

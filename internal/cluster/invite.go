@@ -74,8 +74,11 @@ func (o *Invite) apply(s *State, c Command) (string, error) {
 	workers := map[string]bool{}
 	var added []string
 	for _, i := range o.Workers {
-		if other := s.memberOf(i.Worker); workers[i.Worker] || other == j || other != nil && other.Phase == Running {
-			return j.ID, fmt.Errorf("job %s: %w: worker %s is listed twice, or already trains a job", j.ID, ErrInvalid, i.Worker)
+		if workers[i.Worker] {
+			return j.ID, fmt.Errorf("job %s: %w: worker %s is listed twice among the workers to add", j.ID, ErrInvalid, i.Worker)
+		}
+		if other := s.memberOf(i.Worker); other == j || other != nil && other.Phase == Running {
+			return j.ID, fmt.Errorf("job %s: %w: cannot add worker %s, because it is already training %s", j.ID, ErrInvalid, i.Worker, other.ID)
 		}
 		workers[i.Worker] = true
 		if j.Invitation(i.Worker) == nil {

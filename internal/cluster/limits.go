@@ -143,7 +143,8 @@ func (s *State) Admits(user, requestID string, workers int) error {
 // admits returns ErrLimit if the user may not have another job that needs the given number of workers.
 func (s *State) admits(user string, workers int) error {
 	if len(s.jobs)+len(s.archive) >= MaxJobs {
-		return fmt.Errorf("%w: the cluster already stores %d jobs, and does not delete their models by itself: remove some with `lockstep delete`, or ask the operator to set --keep-for", ErrLimit, MaxJobs)
+		return fmt.Errorf("%w: the cluster cannot store more than %d jobs. Remove old ones with `lockstep delete`, "+
+			"or ask the operator to set --keep-for, which deletes old jobs and their models automatically", ErrLimit, MaxJobs)
 	}
 	if err := s.admitsWorkers(user, workers); err != nil {
 		return err

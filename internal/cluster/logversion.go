@@ -46,7 +46,8 @@ func (o *Upgrade) apply(s *State, _ Command) (string, error) {
 }
 
 func newerLog(version uint32) error {
-	return fmt.Errorf("the cluster's data is in a newer format (log version %d) than the version %d that lockstep %s can read: install the release that wrote it", version, buildinfo.LogVersion, buildinfo.Number)
+	return fmt.Errorf("the cluster's data was written by a newer release of lockstep; install that release. "+
+		"The data has log version %d, but lockstep %s reads only up to version %d", version, buildinfo.Number, buildinfo.LogVersion)
 }
 
 // LogVersion returns the newest version of log entries that the cluster may write. It never decreases.
@@ -71,7 +72,8 @@ func (s *State) checkVersion(name string, value any) error {
 		return nil
 	}
 	if needed := versionOf(value); !s.Writes(needed) {
-		return fmt.Errorf("%w: this %s needs log version %d, but the cluster has %d; upgrade the coordinators that `lockstep nodes` shows with an older release", ErrLogVersion, name, needed, s.LogVersion())
+		return fmt.Errorf("%w: the operation %q needs log version %d, but the cluster is still at version %d. "+
+			"Run `lockstep nodes` to find the coordinators with an older release, and upgrade them", ErrLogVersion, name, needed, s.LogVersion())
 	}
 	return nil
 }

@@ -142,7 +142,7 @@ func TestSnapshotsKeepToTheLogVersion(t *testing.T) {
 	}
 
 	text = bytes.Replace(text, []byte(`"log_version":5`), []byte(`"unknown":1,"log_version":99`), 1)
-	if _, err := Restore(bytes.NewReader(text)); !strings.Contains(fmt.Sprint(err), "install the release that wrote it") {
+	if _, err := Restore(bytes.NewReader(text)); !strings.Contains(fmt.Sprint(err), "newer release") {
 		t.Errorf("a snapshot of a later release: %v", err)
 	}
 }

@@ -58,7 +58,8 @@ func (o *Start) apply(s *State, c Command) (string, error) {
 			return fmt.Errorf("%w: the job has already ended (%s)", ErrPhase, j.Phase)
 		}
 		if o.Generation <= j.Generation {
-			return fmt.Errorf("%w: the leader tried to assign workers to the job (generation %d), but the job's workers have changed in the meantime (generation %d)", ErrStale, o.Generation, j.Generation)
+			return fmt.Errorf("%w: the leader did not assign these workers, because the job's workers had just changed. "+
+				"It will reschedule the job automatically (planned worker set %d, current set %d)", ErrStale, o.Generation, j.Generation)
 		}
 		if err := o.check(s, j); err != nil {
 			return err
@@ -74,7 +75,7 @@ func (o *Start) apply(s *State, c Command) (string, error) {
 // limits, each lane must have exactly one owner, and no worker may be training another job.
 func (o *Start) check(s *State, j *Job) error {
 	if n := len(o.Members); n < j.MinWorkers || n > j.maxMembers() {
-		return fmt.Errorf("%w: %d workers were assigned, but the job takes %d to %d", ErrInvalid, n, j.MinWorkers, j.maxMembers())
+		return fmt.Errorf("%w: the leader assigned %d workers to the job, but the job needs %d to %d workers", ErrInvalid, n, j.MinWorkers, j.maxMembers())
 	}
 	seen, owned := map[string]bool{}, make([]bool, j.Lanes)
 	lanes := 0
@@ -190,7 +191,7 @@ func (*Pass) kind() string { return "pass" }
 
 func (o *Pass) apply(s *State, _ Command) (string, error) {
 	if o.Time < 0 || o.Time > MaxPass {
-		return "", fmt.Errorf("%w: the elapsed time %s is out of range", ErrInvalid, o.Time)
+		return "", fmt.Errorf("%w: cannot advance the cluster's clock by %s; the step must be from 0 to %s", ErrInvalid, o.Time, MaxPass)
 	}
 	s.passed += o.Time
 	return "", nil
@@ -218,7 +219,8 @@ func (o *Hold) apply(s *State, c Command) (string, error) {
 			return fmt.Errorf("%w: the job has already ended (%s)", ErrPhase, j.Phase)
 		}
 		if o.Generation != j.Generation {
-			return fmt.Errorf("%w: the leader tried to pause the job's workers (generation %d), but they have changed in the meantime (generation %d)", ErrStale, o.Generation, j.Generation)
+			return fmt.Errorf("%w: the leader did not pause the job, because the job's workers had just changed. "+
+				"It will reschedule the job automatically (expected worker set %d, current set %d)", ErrStale, o.Generation, j.Generation)
 		}
 		j.crashed(s, c, o.Crashes)
 		if j.Phase == Running && !c.version1 {

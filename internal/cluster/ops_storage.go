@@ -118,15 +118,16 @@ func (*Stored) kind() string { return "stored" }
 func (o *Stored) Wanted(j *Job) error {
 	switch k := j.stored(); {
 	case o.Blob.SHA256 == "":
-		return fmt.Errorf("%w: the file to store has no checksum", ErrInvalid)
+		return fmt.Errorf("%w: cannot store the job's checkpoint or model, because its checksum is missing", ErrInvalid)
 	case o.Parts != nil && o.Cursor != nil:
-		return fmt.Errorf("%w: a checkpoint cannot be stored in parts", ErrInvalid)
+		return fmt.Errorf("%w: a checkpoint must be stored as one file, but this one is split into several", ErrInvalid)
 	case o.Key != j.Key:
 		return fmt.Errorf("%w: the file was saved before the job was rolled back to an earlier checkpoint", ErrStale)
 	case o.Optimizer && (o.Parts != nil || o.Cursor != nil || j.Phase == Succeeded && o.Blob != j.Optimizer):
-		return fmt.Errorf("%w: the file is not the job's final optimizer state", ErrPhase)
+		return fmt.Errorf("%w: the uploaded file was not stored, because it is not the job's final optimizer state", ErrPhase)
 	case j.Phase == Succeeded && !o.Optimizer && (o.Cursor != nil || o.Blob.SHA256 != j.WeightsSHA):
-		return fmt.Errorf("%w: the job has already succeeded, and the file is not its model, whose SHA-256 is %s", ErrPhase, j.WeightsSHA)
+		return fmt.Errorf("%w: the uploaded file is not needed: the job has already succeeded, and this is not its final model (SHA-256 %s)",
+			ErrPhase, j.WeightsSHA)
 	case o.Cursor != nil && k != nil && o.Cursor.Compare(k.Cursor) <= 0:
 		return fmt.Errorf("%w: the checkpoint at %s is stored already", ErrStale, k.Cursor)
 	}
@@ -183,7 +184,7 @@ func (o *Lost) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		ofModel := slices.Contains(j.ModelBlobs(), o.Blob)
 		if !slices.Contains(j.Blobs(), o.Blob) || j.ModelLost && ofModel {
-			return fmt.Errorf("%w: the job no longer needs the file", ErrStale)
+			return fmt.Errorf("%w: a stored file was reported as lost, but the job no longer needs it", ErrStale)
 		}
 		what := "checkpoint"
 		if slices.Contains(j.Feed.blobs(), o.Blob) {
@@ -221,8 +222,14 @@ func (*Rewind) kind() string { return "rewind" }
 
 func (o *Rewind) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
-		if j.Phase.Ended() || o.Generation != j.Generation || j.Floor() == nil {
-			return fmt.Errorf("%w: the job cannot go back to an earlier checkpoint, because it has ended, has no checkpoint, or its workers have changed since generation %d", ErrStale, o.Generation)
+		switch {
+		case j.Phase.Ended():
+			return fmt.Errorf("%w: the job was not rolled back to an earlier checkpoint, because it has already ended", ErrStale)
+		case o.Generation != j.Generation:
+			return fmt.Errorf("%w: the job was not rolled back to an earlier checkpoint, because its workers had just changed "+
+				"(expected worker set %d, current set %d)", ErrStale, o.Generation, j.Generation)
+		case j.Floor() == nil:
+			return fmt.Errorf("%w: the job was not rolled back, because it has no checkpoint", ErrStale)
 		}
 		j.log(c.At, c.Node, "no worker has the checkpoint at %s: the job continues %s, with the same result", s.position(j.Floor().Cursor), j.remaining(s))
 		if j.Abandoned == nil || j.Abandoned.Cursor.Compare(j.floorCursor()) < 0 {

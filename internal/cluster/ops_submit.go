@@ -117,12 +117,23 @@ type Submit struct {
 func (*Submit) kind() string { return "submit" }
 
 func (o *Submit) check() error {
-	switch {
-	case o.Name == "":
+	if o.Name == "" {
 		return fmt.Errorf("%w: the job has no name", ErrInvalid)
-	case o.MinWorkers < 1 || o.MaxWorkers < o.MinWorkers || o.Lanes < o.MinWorkers:
-		return fmt.Errorf("%w: workers.min is %d, but it must be at least 1, and at most workers.max (%d) and the number of lanes (%d)",
-			ErrInvalid, o.MinWorkers, o.MaxWorkers, o.Lanes)
+	}
+	return checkMinWorkers(o.MinWorkers, o.MaxWorkers, o.Lanes)
+}
+
+// checkMinWorkers returns ErrInvalid unless a job's workers.min is at least 1, and exceeds neither its workers.max nor
+// its number of lanes.
+func checkMinWorkers(minWorkers, maxWorkers, lanes int) error {
+	switch {
+	case minWorkers < 1:
+		return fmt.Errorf("%w: workers.min is %d, but it must be at least 1", ErrInvalid, minWorkers)
+	case minWorkers > maxWorkers:
+		return fmt.Errorf("%w: workers.min (%d) must not be greater than workers.max (%d)", ErrInvalid, minWorkers, maxWorkers)
+	case minWorkers > lanes:
+		return fmt.Errorf("%w: workers.min (%d) must not be greater than lanes (%d), because each worker needs a lane (a slice of the batch)",
+			ErrInvalid, minWorkers, lanes)
 	}
 	return nil
 }
@@ -210,6 +221,7 @@ func (o *Submit) repeat(j *Job) (string, error) {
 	if o.Owner == j.Owner && o.sameInput(j) {
 		return j.ID, nil
 	}
-	return "", fmt.Errorf("%w: request id %.100q already queued %s, whose job file, data or owner differ: use a new request id, or an empty one",
+	return "", fmt.Errorf("%w: request id %.100q was already used for job %s, which has a different job file, data or owner; "+
+		"use a new request id, or an empty one",
 		ErrInvalid, o.RequestID, j.ID)
 }

@@ -34,8 +34,9 @@ func (s *State) Empty() bool {
 // cluster's users and workers are admitted only after its jobs have been added.
 func (s *State) Merge(other *State, source string, replace bool, now time.Time) ([]*Reconcile, error) {
 	if !replace && !s.related(other) {
-		return nil, fmt.Errorf("%w: the backup comes from another cluster, and this one has %s and %s of its own: remove them with `lockstep delete` and "+
-			"`lockstep data remove`, or restore into a new cluster", ErrPhase, count(len(s.Jobs())+len(s.searches), "job"), count(len(s.DataSets()), "named dataset"))
+		return nil, fmt.Errorf("%w: a backup from another cluster can only be restored into an empty cluster, but this one has %s and %s. "+
+			"Remove them with `lockstep delete` and `lockstep data remove`, or restore into a new cluster",
+			ErrPhase, count(len(s.Jobs())+len(s.searches), "job"), count(len(s.DataSets()), "named dataset"))
 	}
 	// Split the jobs over several operations, to limit the size of each log entry.
 	parts, size := []snapshot{other.access()}, mergeBytes

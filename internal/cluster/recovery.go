@@ -137,5 +137,7 @@ func (s *State) Resolve(reference string) (string, error) {
 	if j == nil && h == nil && s.wasDeleted(id) {
 		return id, nil
 	}
-	return "", fmt.Errorf("job %s is lost: the cluster was reset to a state from before the job was submitted, and now has %w. A later backup, or a worker that has its model, may bring it back; otherwise submit it again. An administrator can see the details with `lockstep cluster report`", id, ErrNotFound)
+	return "", fmt.Errorf("job %s is lost (%w): the cluster was reset to a state from before the job was submitted. "+
+		"Submit the job again, unless a later backup or a worker that has its model brings it back. "+
+		"An administrator can see the details with `lockstep cluster report`", id, ErrNotFound)
 }

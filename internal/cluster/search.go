@@ -154,7 +154,8 @@ func (o *StartSearch) apply(s *State, c Command) (string, error) {
 		return "", err
 	}
 	if n := s.limitOf(o.Owner).Jobs; n != nil && running >= *n {
-		return "", fmt.Errorf("%w: %s may have %s at once, and each running search needs one: %s", ErrLimit, o.Owner, count(*n, "job"), limitAdvice(*n, "cancel a search or wait for it to end"))
+		return "", fmt.Errorf("%w: %s may have only %s at once, and each running search counts as a job: %s",
+			ErrLimit, o.Owner, count(*n, "job"), limitAdvice(*n, "cancel a search or wait for it to end"))
 	}
 	// In log version 1, starting a search also dropped old searches. In later versions, Plan decides that.
 	for i := 0; c.version1 && i < len(ended)-MaxEndedSearches; i++ {
@@ -172,7 +173,8 @@ func (o *StartSearch) repeat(h *Search) (string, error) {
 	if o.Owner == h.Owner && o.request().Blob() == h.request().Blob() {
 		return h.ID, nil
 	}
-	return "", fmt.Errorf("%w: request id %.100q already started %s, whose job file, data or owner differ: use a new request id, or an empty one",
+	return "", fmt.Errorf("%w: request id %.100q was already used for search %s, which has a different job file, data or owner; "+
+		"use a new request id, or an empty one",
 		ErrInvalid, o.RequestID, h.ID)
 }
 

@@ -190,7 +190,9 @@ func (o *PutSubmission) TextFields() []TextField {
 func (o *PutSubmission) apply(s *State, c Command) (string, error) {
 	u := o.Submission
 	if u.Name == "" || u.RequestID == "" || u.Phase != Uploading && u.Phase != Preparing {
-		return "", fmt.Errorf("%w: the submission lacks its name, its request id or its phase", ErrInvalid)
+		return "", fmt.Errorf("%w: cannot record a job submission without a name, a request id and a valid state "+
+			"(name %.100q, request id %.100q, state %.100q)",
+			ErrInvalid, u.Name, u.RequestID, u.Phase)
 	}
 
 	old := s.submission(u.Owner, u.RequestID)
@@ -202,7 +204,8 @@ func (o *PutSubmission) apply(s *State, c Command) (string, error) {
 	case old.Phase == Cancelled:
 		return "", old.notQueued(ErrPhase)
 	case old.Phase == Preparing && u.Phase == Preparing && u.Digest != old.Digest:
-		return "", fmt.Errorf("%w: request id %.100q already submitted %s, whose job file or data differ: use a new request id, or an empty one", ErrInvalid, u.RequestID, old.ID)
+		return "", fmt.Errorf("%w: request id %.100q was already used for job %s, which has a different job file or data; "+
+			"use a new request id, or an empty one", ErrInvalid, u.RequestID, old.ID)
 	case old.Phase == Preparing && !o.FilesLost:
 		return old.ID, nil
 	}

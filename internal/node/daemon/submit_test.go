@@ -31,7 +31,7 @@ func TestReusedRequest(t *testing.T) {
 	submit("seed=2", "doubles-2", "")
 	r.RequestId = "mine"
 	submit("seed=3", "doubles-3", "")
-	submit("seed=4", "", "already queued doubles-3")
+	submit("seed=4", "", "already used for job doubles-3")
 	if _, err := c.Cancel(t.Context(), "doubles-3"); err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func TestReusedRequest(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(c.dir, "t.csv"), []byte("x,y\n"+strings.Repeat("1,2\n2,4\n3,7\n", 800)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	submit("seed=3", "", "already queued doubles-3")
+	submit("seed=3", "", "already used for job doubles-3")
 }
 
 // Older clients send the URL along with the setting that replaces it.
