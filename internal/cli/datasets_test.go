@@ -28,7 +28,7 @@ func TestNamedDataOnThisMachine(t *testing.T) {
 	}
 	for _, command := range []string{"train", "validate", "data", "tune"} {
 		_, err := typed(t, command, job)
-		if err == nil || !strings.Contains(err.Error(), "job.yaml:2:14: data.name: clothes is a dataset that is stored on a cluster") || !strings.Contains(err.Error(), "`data.name: null`") ||
+		if err == nil || !strings.Contains(err.Error(), "job.yaml:2:14: data.name: the dataset clothes is stored on a cluster") || !strings.Contains(err.Error(), "`data.name: null`") ||
 			!strings.Contains(err.Error(), "--data-root DIR") {
 			t.Errorf("%s: %v", command, err)
 		}

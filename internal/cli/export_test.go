@@ -74,7 +74,7 @@ func TestExportRefuses(t *testing.T) {
 		"adapter alone":    {[]string{path, "--onnx", "x.onnx", "--adapter"}, "together with --hf DIR"},
 		"not pretrained":   {[]string{path, "--hf", filepath.Join(dir, "hf")}, "not fine-tuned from a pretrained"},
 		"no job":           {[]string{silent(t, path), "--onnx", "x.onnx"}, "--job is missing"},
-		"no model":         {[]string{"--job", job, "--onnx", "x.onnx"}, "MODEL is missing"},
+		"no model":         {[]string{"--job", job, "--onnx", "x.onnx"}, "no model file"},
 		"a directory":      {[]string{path, "--job", job, "--onnx", dir}, dir},
 	} {
 		t.Run(name, func(t *testing.T) {

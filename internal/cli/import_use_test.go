@@ -197,7 +197,7 @@ func TestImportRefusesRecords(t *testing.T) {
 	for _, c := range []struct{ file, flags, want string }{
 		{table, "--mean 0.5", "--mean, --std and --scale are for images, but the network reads Nx4"},
 		{table, "--columns a,b", "--columns names 2 columns, but the network reads Nx4"},
-		{table, "--classes " + to + ".txt", "give --columns for a table"},
+		{table, "--classes " + to + ".txt", "--columns for a table"},
 		{table, "--columns a,b,c,d --classes " + to + ".txt", "2 names, but the network is not a classifier with that many classes: its output has the shape Nx3"},
 		{image, "--mean 0.4,0.5", "--mean and --std: expected one number, or one per channel (the input has 3 channels)"},
 		{image, "--std 0", "--std [0]: expected numbers above 0"},

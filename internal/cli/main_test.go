@@ -281,7 +281,7 @@ func TestCertsKeepRoles(t *testing.T) {
 	if role, err := secure.RoleIn(filepath.Join(dir, "c1.pem")); err != nil || role != secure.Machine {
 		t.Errorf("c1 has the role %s, %v", role, err)
 	}
-	if _, err := typed(t, "certs", "--dir", dir, "vera=10.0.0.1"); err == nil || !strings.Contains(err.Error(), "cannot list hosts") {
+	if _, err := typed(t, "certs", "--dir", dir, "vera=10.0.0.1"); err == nil || !strings.Contains(err.Error(), "cannot add hosts") {
 		t.Errorf("a user with hosts: %v", err)
 	}
 	if err := os.WriteFile(vera, nil, 0o600); err != nil {

@@ -56,7 +56,8 @@ until 'lockstep cluster revoke' revokes them.`,
 			for _, arg := range args {
 				name, list, _ := strings.Cut(arg, "=")
 				if name == "ca" || strings.HasSuffix(name, "-key") {
-					return usererr.Usage(fmt.Errorf("a certificate named %q would overwrite the certificate authority or a private key; choose a name that is not ca and does not end in -key", name))
+					return usererr.Usage(fmt.Errorf("a certificate cannot be named %q, because it could overwrite the certificate authority or a private key. "+
+						"Choose a name that is not \"ca\" and does not end in \"-key\"", name))
 				}
 				var hosts []string
 				if list != "" {
@@ -107,7 +108,8 @@ func issue(dir, name string, hosts []string, role string, now time.Time) error {
 	}
 	may, err := secure.RoleNamed(role)
 	if err == nil && len(hosts) > 0 {
-		err = fmt.Errorf("%s is a user, and a user's certificate cannot list hosts; for a machine's certificate, leave out --role and choose a name that no user has", name)
+		err = fmt.Errorf("cannot add hosts to the certificate of the user %s; only machine certificates have hosts. "+
+			"To create a machine certificate, leave out --role and choose a name that no user has", name)
 	}
 	if err != nil {
 		return usererr.Usage(err)

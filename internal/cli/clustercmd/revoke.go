@@ -111,7 +111,8 @@ func revokeRequest(name, keep, own string) (*pb.RevokeRequest, error) {
 		r.KeepSerial = secure.Serial(cert)
 	}
 	if cert, err := secure.ReadCertificate(own); err == nil && cert.Subject.CommonName == name && secure.Serial(cert) != r.KeepSerial {
-		return nil, fmt.Errorf("this would revoke your own certificate %s: create a new one, and give it as both --tls-cert and --keep-cert", own)
+		return nil, fmt.Errorf("cannot revoke your own certificate %s while you are using it. "+
+			"Create a new certificate, and run this command again with the new one as both --tls-cert and --keep-cert", own)
 	}
 	return r, nil
 }

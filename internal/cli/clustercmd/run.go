@@ -107,7 +107,8 @@ func completeLaunch(c *launch.Config, ranks int) (err error) {
 	if c.Task.Ranks == 0 {
 		c.Task.Ranks = ranks
 	} else if ranks != 0 && ranks != c.Task.Ranks {
-		return fmt.Errorf("--ranks is %d, but the number of running tasks is %d; --ranks does not start tasks, so start them with a launcher such as srun, or use --hosts", ranks, c.Task.Ranks)
+		return fmt.Errorf("--ranks is %d, but the number of tasks that were launched is %d. "+
+			"--ranks does not start tasks itself. Start that many with a launcher such as srun, or use --hosts", ranks, c.Task.Ranks)
 	}
 	if err := c.Validate(); err != nil {
 		return err

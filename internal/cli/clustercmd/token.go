@@ -116,7 +116,8 @@ valid for as long as the coordinators have it as their --token.`,
 			given, offline := func(name string) bool { return config.OnCommandLine(cmd.Flags(), name) }, config.OnCommandLine(cmd.Flags(), "authority")
 			switch {
 			case offline && (given("user") || given("role") || given("valid-for")):
-				return usererr.Usage(errors.New("--user, --role and --valid-for need a running cluster: leave out --authority"))
+				return usererr.Usage(errors.New("--authority creates a token offline, so it cannot be combined with --user, --role or --valid-for. " +
+					"Leave out --authority to create the token on the running cluster"))
 			case offline:
 				return createAhead(cmd, authority, asJSON)
 			case !given("user") && given("role") && r.role != secure.Worker.String():

@@ -144,7 +144,8 @@ func (u *upCommand) runPlain(cmd *cobra.Command) (err error) {
 	// The directory holds a cluster that was created with --listen and uses TLS. Refuse to start it without TLS, because
 	// every user of this machine would become its administrator.
 	if exists(u.config.Dir, memberFileName) {
-		return usererr.Usage(fmt.Errorf("the cluster in %s uses TLS: start it with --listen HOST:PORT, as before, or give another --dir", u.config.Dir))
+		return usererr.Usage(fmt.Errorf("the cluster in %s uses TLS, so it cannot start without --listen. "+
+			"Add --listen HOST:PORT, or give another --dir to create a new cluster", u.config.Dir))
 	}
 	if err := u.defaultToPrivate(); err != nil {
 		return err

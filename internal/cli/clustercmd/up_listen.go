@@ -207,7 +207,7 @@ func (u *upCommand) start(ctx context.Context, out io.Writer, cluster *localclus
 }
 
 // errStarting means that a worker of this machine has not connected yet.
-var errStarting = errors.New("the workers of this machine have not connected; their logs say why")
+var errStarting = errors.New("this machine's workers have not connected to the cluster yet; see their logs for the reason")
 
 // await retries an operation for as long as the cluster is unreachable or the local workers are still starting. There
 // is no timeout, because coordinators on other machines may come back at any time.

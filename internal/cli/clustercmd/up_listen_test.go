@@ -31,7 +31,7 @@ func TestClusterNeedsItsOwnAuthority(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := u.member(t.Context())
-	if m, _ := readMember(u.config.Dir); err == nil || !strings.Contains(err.Error(), "needs its certificate authority") || m.Authority != "right" {
+	if m, _ := readMember(u.config.Dir); err == nil || !strings.Contains(err.Error(), "certificate authority is missing") || m.Authority != "right" {
 		t.Errorf("%v, and it remembers %+v", err, m)
 	}
 }

@@ -110,8 +110,9 @@ func (u *upCommand) member(ctx context.Context) (m member, err error) {
 		return m, err
 	}
 	if _, err := secure.OpenAuthority(m.Authority); m.ID != "" && errors.Is(err, fs.ErrNotExist) {
-		return m, usererr.Usage(fmt.Errorf("the cluster in %s needs its certificate authority, which is not in %s: give the authority's directory with --authority, "+
-			"or copy ca.pem and ca-key.pem there from another coordinator or from your backup", u.config.Dir, m.Authority))
+		return m, usererr.Usage(fmt.Errorf("cannot start the cluster in %s, because its certificate authority is missing from %s. "+
+			"Copy ca.pem and ca-key.pem there from another coordinator or a backup, or give their directory with --authority",
+			u.config.Dir, m.Authority))
 	}
 	// This coordinator once bootstrapped a cluster, but its data directory is gone. It will bootstrap again, so forget
 	// the old cluster's id and treat the cluster as new.
@@ -120,9 +121,11 @@ func (u *upCommand) member(ctx context.Context) (m member, err error) {
 	}
 	switch {
 	case m.ID == "" && u.join == "" && exists(u.config.Dir, "c3"):
-		err = usererr.Usage(fmt.Errorf("the cluster in %s has several coordinators, but --listen runs only one: leave out --listen, or give another --dir", u.config.Dir))
+		err = usererr.Usage(fmt.Errorf("--listen runs only one coordinator per machine, but the cluster in %s has several coordinators. "+
+			"Leave out --listen, or give another --dir to create a new cluster", u.config.Dir))
 	case m.ID == "" && u.join != "" && exists(u.config.Dir, "c1"):
-		err = usererr.Usage(fmt.Errorf("%s already holds a cluster, which cannot join another one: leave out --join, or give another --dir", u.config.Dir))
+		err = usererr.Usage(fmt.Errorf("cannot join a cluster, because the directory %s already holds a cluster of its own. "+
+			"Give another --dir, or leave out --join to start the existing cluster", u.config.Dir))
 	// Bootstrap a new cluster. `lockstep up` without --listen also names its first coordinator c1, so the jobs of such
 	// an earlier cluster in this directory are preserved.
 	case m.ID == "" && u.join == "":
@@ -170,8 +173,9 @@ func (u *upCommand) joinAt() []string { return strings.Split(u.join, ",") }
 func (u *upCommand) findGroup(ctx context.Context, m *member, at []string) error {
 	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, "", at)
 	if errors.Is(err, fs.ErrNotExist) {
-		return usererr.Usage(fmt.Errorf("a coordinator needs the key of the cluster's certificate authority: copy the authority directory from any coordinator "+
-			"(its --authority, by default ~/.lockstep/cluster/authority) to %s, or name the copy with --authority", m.Authority))
+		return usererr.Usage(fmt.Errorf("cannot join as a coordinator, because the cluster's certificate authority is missing from %s. "+
+			"Copy the authority directory of any coordinator (by default ~/.lockstep/cluster/authority) there, "+
+			"or give the path of a copy with --authority", m.Authority))
 	} else if err != nil {
 		return err
 	}
@@ -186,7 +190,8 @@ func (u *upCommand) findGroup(ctx context.Context, m *member, at []string) error
 		m.Peers, m.Waiting = map[string]string{}, true
 		for _, n := range nodes.GetCoordinators() {
 			if n.Address == u.advertise {
-				return fmt.Errorf("%s is the address of coordinator %s, whose data are not in %s: run `lockstep cluster remove %[2]s` first", n.Address, n.Id, u.config.Dir)
+				return fmt.Errorf("cannot join, because the cluster already lists coordinator %[2]s at the address %[1]s, and %[3]s does not hold its data. "+
+					"To replace that coordinator, run `lockstep cluster remove %[2]s` first", n.Address, n.Id, u.config.Dir)
 			}
 			m.Peers[n.Id] = n.Address
 			count(n.Id)

@@ -58,7 +58,8 @@ func (u *upCommand) locateGroup(ctx context.Context, m *member) error {
 		case err == nil:
 			m.Peers = peers
 		case len(m.Peers) == 0:
-			return usererr.Usage(fmt.Errorf("%s holds the first coordinator of a cluster, which cannot join another cluster: leave out --join, or give another --dir (%w)", u.config.Dir, err))
+			return usererr.Usage(fmt.Errorf("cannot join a cluster, because the directory %s already holds a cluster of its own (%w). "+
+				"Give another --dir, or leave out --join to start the existing cluster", u.config.Dir, err))
 		default:
 			fmt.Fprintf(u.info, "lockstep: warning: --join %v; using the saved addresses of the coordinators instead\n", err)
 		}
@@ -81,8 +82,10 @@ func (u *upCommand) askAddresses(ctx context.Context, m member) (map[string]stri
 		switch {
 		case failure != nil:
 			err = fmt.Errorf("%s does not answer: %s", at, status.Convert(failure).Message())
-		case state.Id == m.ID || state.Addresses[m.ID] == "" || state.ClusterId != m.Cluster && (m.Cluster != "" || len(m.Peers) == 0):
-			err = fmt.Errorf("%s is not another coordinator of the cluster that %s belongs to", at, m.ID)
+		case state.Id == m.ID:
+			err = fmt.Errorf("%s answers as coordinator %s, which is this coordinator's own name", at, m.ID)
+		case state.Addresses[m.ID] == "" || state.ClusterId != m.Cluster && (m.Cluster != "" || len(m.Peers) == 0):
+			err = fmt.Errorf("%s is not in the same cluster as this coordinator, %s", at, m.ID)
 		default:
 			return state.Addresses, nil
 		}

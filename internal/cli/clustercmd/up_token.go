@@ -115,7 +115,7 @@ func (u *upCommand) standingToken(m member) ([]string, error) {
 	}
 	token, err := join.ReadToken(f.Value.String())
 	if err == nil && (!token.Worker || token.Authority != authority.Fingerprint()) {
-		err = fmt.Errorf("%v is not for the workers of this cluster; `lockstep token create --authority %s` prints one", token, m.Authority)
+		err = fmt.Errorf("%v is not a worker token for this cluster; create one with `lockstep token create --authority %s`", token, m.Authority)
 	}
 	if err != nil {
 		// A token from the environment or a file may be intended for `lockstep join`, so it only causes a warning.

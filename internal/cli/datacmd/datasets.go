@@ -139,7 +139,8 @@ func gather(ctx context.Context, names []string, info io.Writer) (map[string]str
 				within = path.Join(own, within)
 			}
 			if other, twice := files[within]; twice {
-				return nil, usererr.Usage(fmt.Errorf("%s and %s would have the same name in the dataset: put them into one folder under different paths, and add that folder", other, file))
+				return nil, usererr.Usage(fmt.Errorf("the files %s and %s would have the same name in the dataset. "+
+					"Move them into one folder with different names or subfolders, and add that folder", other, file))
 			}
 			files[within] = file
 		}

@@ -51,7 +51,7 @@ func (o *opened) openStart(ctx context.Context) (*model.Model, error) {
 	case spec != nil && spec.StartsAsPublished() && hub.IsRef(spec.Pretrained[0].Model):
 		u.path, u.job.Overrides = spec.Pretrained[0].Model, nil
 	default:
-		return nil, fmt.Errorf("%s does not record where its initial model is; give its job file with --job FILE", u.path)
+		return nil, fmt.Errorf("cannot find the model that %s was fine-tuned from; give the job file that it was trained with, using --job FILE", u.path)
 	}
 	start, err := u.open(ctx)
 	if err != nil {

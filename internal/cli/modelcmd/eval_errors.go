@@ -51,7 +51,8 @@ func (l *errorList) check(asJSON bool, corpus string) error {
 	case l.n < 0:
 		return usererr.Usage(fmt.Errorf("--errors %d: the number of mistakes to list must not be negative", l.n))
 	case l.n > 0 && corpus != "":
-		return usererr.Usage(errors.New("--errors lists the mistakes of a classifier or a regression, and --corpus evaluates a search; use one of them"))
+		return usererr.Usage(errors.New("--errors and --corpus cannot be combined: " +
+			"--errors is for classification and regression models, and --corpus is for retrieval models"))
 	case l.format == "":
 		return nil
 	case l.n == 0:
@@ -59,7 +60,8 @@ func (l *errorList) check(asJSON bool, corpus string) error {
 	case !slices.Contains([]string{formatCSV, formatJSON, formatLines}, l.format):
 		return usererr.Usage(fmt.Errorf("the mistakes cannot be written as %q; choose csv, json or jsonl, with --format or the file extension of --out", l.format))
 	case asJSON && l.out == "":
-		return usererr.Usage(errors.New("--json prints the report with the mistakes, and --format prints only the mistakes; use one of them"))
+		return usererr.Usage(errors.New("--json and --format cannot be combined. " +
+			"Use --json to print the whole report, or --format to print only the wrong predictions"))
 	}
 	return nil
 }

@@ -53,7 +53,8 @@ func (r *records) describe(n *importer.Network) (map[string]string, error) {
 		return nil, err
 	}
 	if data == "" && r.classes != "" {
-		return nil, usererr.Usage(errors.New("--classes also needs a description of the input, so that predict can read records: give --columns for a table, or --mean, --std or --scale for images"))
+		return nil, usererr.Usage(errors.New("--classes cannot be used without a flag that describes the model's input. " +
+			"Add --columns for a table, or --mean, --std or --scale for images"))
 	}
 	if data == "" {
 		return nil, nil

@@ -182,7 +182,7 @@ func (u *modelUse) load(ctx context.Context) (*opened, error) {
 			return nil, err
 		}
 		if o.file != nil && !o.file.CodedAs(parts.Data) {
-			return nil, u.otherData(errors.New("its classes, columns or statistics differ"))
+			return nil, u.otherData(errors.New("the data's classes, columns or statistics differ from those stored in the model"))
 		}
 		// The model was trained without masking its padding tokens, so it must not mask them now either.
 		if o.file != nil && parts.Data.Fit.Padded && !o.file.Padded() {
@@ -251,7 +251,8 @@ func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 	case err != nil:
 		return nil, usererr.Usage(err)
 	case u.split != "" && u.records == "":
-		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s does not record where its data is", u.path), "give new records with --records FILE, or a job file that names the data with --job FILE"))
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("no input data was given, and the model file %s does not store the path of its training data", u.path),
+			"give new records with --records FILE, or a job file that names the data with --job FILE"))
 	}
 	return spec, nil
 }
@@ -296,7 +297,7 @@ func (u *modelUse) prepare(ctx context.Context, f *model.File, p *model.Parts) (
 		return c, nil
 	}
 	if c.Start == nil {
-		return nil, usererr.Usage(fmt.Errorf("MODEL is missing: give a model file, because %s has no start section that names one", u.job.Path))
+		return nil, usererr.Usage(fmt.Errorf("no model file was given, and %s has no start section that names one; give a model file as the argument", u.job.Path))
 	}
 	if msg := c.Start.Warning(); msg != "" {
 		fmt.Fprintln(u.stderr(), "lockstep: warning:", msg)

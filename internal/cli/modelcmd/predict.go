@@ -212,9 +212,10 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 	case w.request.Top > 0 && w.layout.MaxTop == 0:
 		return usererr.Usage(fmt.Errorf("--top lists the most likely classes, but %s does not predict one class per record", m.Name()))
 	case w.request.Top > w.layout.MaxTop:
-		return usererr.Usage(fmt.Errorf("--top %s: %s gives at most %d items; expected 1 to %[3]d", p.top, w.layout.Noun, w.layout.MaxTop))
+		return usererr.Usage(fmt.Errorf("--top %s is too large: %s returns at most %d items", p.top, w.layout.Noun, w.layout.MaxTop))
 	case p.format == formatArray && w.layout.Array == nil:
-		return usererr.Usage(errors.New("predictions can be written as .npy only if the model has data.format arrays and a single output; write .csv, .jsonl or .parquet instead"))
+		return usererr.Usage(errors.New("this model's predictions cannot be written as .npy; use .csv, .jsonl or .parquet instead. " +
+			"Only models that were trained on NumPy arrays (data.format arrays) and have a single output support .npy"))
 	case p.out == "" && (p.format == formatParquet || p.format == formatArray) && display.IsTerminal(out):
 		return usererr.Usage(fmt.Errorf("--format %s is binary and cannot be printed to a terminal; add --out FILE", p.format))
 	}

@@ -65,7 +65,7 @@ func (p *predicting) answerRequests(ctx context.Context, in io.Reader, stdout, s
 
 func (p *predicting) runRequest(ctx context.Context, r predictRequest, stdout, stderr io.Writer, m *opened) error {
 	if r.Records == "" || r.Records == "-" {
-		return usererr.Usage(errors.New("the field records of a --repeat request must name a file"))
+		return usererr.Usage(errors.New(`--repeat: each request must give the path of an input file in its "records" field`))
 	}
 
 	m.use.records, p.top, p.keep = r.Records, r.Top, r.Keep

@@ -53,7 +53,8 @@ func (u *modelUse) isPublished() bool {
 // openPublished opens a pretrained model for use without training.
 func (u *modelUse) openPublished(ctx context.Context) (*opened, error) {
 	if u.job.Path != "" || u.split != "" && u.records == "" {
-		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s is a pretrained model, so it has no job file or data splits", u.path), "give the input records with --records FILE"))
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s is a pretrained model, so it cannot be used with --job or --data, and has no data of its own", u.path),
+			"give the input records with --records FILE"))
 	}
 	use := u.published
 	d, end := display.Downloads(u.stderr())

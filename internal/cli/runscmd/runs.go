@@ -99,7 +99,7 @@ lacks those that you name, and never for a list with --json or --csv.`,
 func (k *runsFlags) store() (runs.Store, error) {
 	s, ok, err := k.folder.Store()
 	if err == nil && !ok {
-		err = usererr.Usage(errors.New("--runs is none, but this command needs recorded runs; give their folder with --runs"))
+		err = usererr.Usage(errors.New("this command reads recorded runs, but --runs is set to \"none\"; set --runs to the folder that holds them"))
 	}
 	return s, err
 }

@@ -37,8 +37,11 @@ func (t *trainCommand) openCorpus(ctx context.Context, spec *job.Spec) error {
 	case c.Dir == "" || spec.TakesStartModel():
 	case !mayRank(spec):
 		return usererr.Usage(errors.New("--corpus only applies to jobs that train text embeddings or a reranker; such jobs have two or more columns of type text"))
-	case spec.Contrastive() == (c.RetrieverName != ""):
-		return usererr.Usage(errors.New("--retriever is required for a reranker, to find its candidates in --corpus, and is not allowed for an embedding model"))
+	case spec.Contrastive() && c.RetrieverName != "":
+		return usererr.Usage(errors.New("--retriever only applies to a reranker, but this job trains an embedding model; leave out --retriever"))
+	case !spec.Contrastive() && c.RetrieverName == "":
+		return usererr.Usage(errors.New("--retriever is required to evaluate a reranker on --corpus; " +
+			"give the model that retrieves the candidates to rerank"))
 	}
 	return t.corpus.Open(ctx, model.Options{}, t.On.Log)
 }

@@ -237,7 +237,8 @@ func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scor
 	if readable {
 		recorded = t.provenance()
 	} else if t.Out != os.DevNull {
-		display.Warn(t.On.Log, "lockstep: warning: "+t.Out+" cannot be read back, so thresholds, errors by series and retrieval metrics are not shown; to see them, write the model to a regular file")
+		display.Warn(t.On.Log, "lockstep: warning: the report omits thresholds, per-series errors and retrieval metrics, because "+
+			t.Out+" is not a regular file and the model cannot be read back from it. To see them, give a regular file with --out")
 	}
 
 	r.BatchesSHA256 = recorded.BatchesSHA256

@@ -89,7 +89,7 @@ func NewTune(r job.Reader) *cobra.Command {
 				return cliflag.OneFile(cmd, args)
 			}
 			if len(args) > 0 {
-				return errors.New("--attach follows a search that the cluster already has, so leave out the job file")
+				return errors.New("--attach takes no job file, because it follows a search that was already submitted; leave out the job file")
 			}
 			return nil
 		},
@@ -148,7 +148,7 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 			display.Warn(stderr, fmt.Sprintf("lockstep: warning: --%s has no effect when the search runs on a cluster; leave out --coordinators to search on this machine", name))
 		}
 	case t.Detach && config.OnCommandLine(flags, "detach"):
-		return usererr.Usage(errors.New("--detach needs a cluster that continues the search: give --coordinators"))
+		return usererr.Usage(errors.New("--detach only works when the search runs on a cluster; give the cluster's address with --coordinators"))
 	}
 	for _, name := range []string{"out", "study"} {
 		if t.Rate && config.OnCommandLine(flags, name) {

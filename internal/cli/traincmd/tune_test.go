@@ -32,7 +32,7 @@ func TestWrittenJobFindsItsData(t *testing.T) {
 func TestTuneStaysLocal(t *testing.T) {
 	const local = "a search needs at least one"
 	env := map[string]string{"LOCKSTEP_COORDINATORS": "127.0.0.1:7400", "LOCKSTEP_DETACH": "true"}
-	for args, want := range map[string]string{"--workers 0": local, "--workers 0 -c 127.0.0.1:7400": "absent.yaml", "--workers 0 --detach": "--detach needs", "--trials 2": "absent.yaml"} {
+	for args, want := range map[string]string{"--workers 0": local, "--workers 0 -c 127.0.0.1:7400": "absent.yaml", "--workers 0 --detach": "--detach only", "--trials 2": "absent.yaml"} {
 		cmd := NewTune(job.Reader{})
 		config.Bind(cmd, func(name string) (string, bool) { value, ok := env[name]; return value, ok })
 		cmd.SetArgs(append(strings.Fields(args), filepath.Join(t.TempDir(), "absent.yaml"))) // so nothing connects

@@ -68,7 +68,8 @@ func Inside() (*Cluster, error) {
 		err = json.Unmarshal(text, c)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the `lockstep run` that started this command has ended, or runs on another machine (%w); unset %s to train without it", err, variable)
+		return nil, fmt.Errorf("cannot find the cluster of the `lockstep run` that started this command (%w). "+
+			"That run has ended, or is on another machine. To train without it, unset the environment variable %s", err, variable)
 	}
 	return c, nil
 }

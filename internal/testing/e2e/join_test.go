@@ -99,7 +99,7 @@ func TestJoin(t *testing.T) {
 	h.run("first", "already running in", "up", "--listen", at[1])
 
 	authority := filepath.Join(h.dir, "first", "cluster", "authority")
-	h.run("second", "copy the authority directory", "up", "--listen", at[1], "--join", at[0])
+	h.run("second", "certificate authority is missing", "up", "--listen", at[1], "--join", at[0])
 	for i, who := range []string{"second", "third"} {
 		h.serve(who, "Ctrl-C", "up", "--listen", at[i+1], "--join", at[0], "--authority", authority, "--workers", "0")
 	}
