@@ -250,7 +250,7 @@ func TestCheckAugment(t *testing.T) {
 		"augment.padding: a padding of 8 could shift an image of 8 x 8 completely out": augmentNode("crop", "padding", 8),
 		"augment.saturation: saturation requires RGB images, but the images have 1":    augmentNode("colour", "saturation", 0.1),
 		"augment: colour has no effect, because all of its strengths are 0; set":       augmentNode("colour"),
-		"augment.most: most (0.01) must not be smaller than least (0.02)":              augmentNode("erase", "most", 0.01),
+		"augment.most: the largest area to erase (most: 0.01)":                         augmentNode("erase", "most", 0.01),
 	} {
 		if _, err := CheckAugment([]nn.Node{n}, images); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %s", err, want)

@@ -50,7 +50,7 @@ func BuildAll(ctx context.Context, spec Spec, root string) (Manifests, error) {
 // the same data and settings.
 func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *shard.Manifest) error) (Manifests, *Summary, error) {
 	if spec.Options == nil {
-		return Manifests{}, nil, &Error{Path: "data.format", Msg: "the spec has no format"}
+		return Manifests{}, nil, &Error{Path: "data.format", Msg: "the job does not specify the format of its data"}
 	}
 	if err := spec.Local(); err != nil {
 		return Manifests{}, nil, core.Public(err)
@@ -243,7 +243,7 @@ func checkManifest(spec Spec, m *shard.Manifest) error {
 		return fmt.Errorf("dataset: %w", err)
 	}
 	if spec.Options == nil || m.Format != spec.Format {
-		return fmt.Errorf("dataset: the data was prepared in format %q, but the job has format %q", m.Format, spec.Format)
+		return fmt.Errorf("dataset: the records were encoded from data of format %q, but the job sets data.format to %q", m.Format, spec.Format)
 	}
 	return checkPlanes(m)
 }
@@ -252,7 +252,8 @@ func checkManifest(spec Spec, m *shard.Manifest) error {
 func checkPlanes(m *shard.Manifest) error {
 	for _, p := range m.Planes {
 		if newDecode(m, p) == nil {
-			return fmt.Errorf("dataset: this version of lockstep cannot decode the prepared data (plane %q, %d values of type %q)", p.Role, p.Count, p.Type)
+			return fmt.Errorf("dataset: cannot decode the preprocessed records; they are damaged, or come from another release of lockstep "+
+				"(their field %q has %d values of type %q)", p.Role, p.Count, p.Type)
 		}
 	}
 	return nil

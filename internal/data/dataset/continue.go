@@ -186,7 +186,8 @@ func (s Spec) continueTarget(m, old *shard.Manifest) error {
 func (s Spec) Given(columns []string) (m *shard.Manifest, err error) {
 	given := s.hooks().Given
 	if given == nil {
-		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("a model cannot read records of format %s without statistics from its training data", s.Format)}
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("data of format %s needs statistics from the training data for preprocessing, "+
+			"and this model does not include them", s.Format)}
 	}
 	m = &shard.Manifest{}
 	if m.Fit.Tokenizers, err = s.LoadTokenizers("", nil); err != nil {

@@ -30,7 +30,7 @@ type FedReader struct {
 func NewFedReader(data Spec, sample *shard.Manifest, lanes, globalBatch int) (*FedReader, error) {
 	options, ok := data.Options.(*arrays.Arrays)
 	if !ok {
-		return nil, errors.New("dataset: only a job with data of format arrays can receive its batches from a loader")
+		return nil, errors.New("dataset: this job cannot receive batches from a data loader, because its data.format is not arrays")
 	}
 	return &FedReader{lanes: lanes, globalBatch: globalBatch, encoder: arrays.NewFed(options, sample), batcher: newBatcher(sample)}, nil
 }

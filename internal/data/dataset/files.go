@@ -144,8 +144,9 @@ func (s *Spec) Local() error {
 	if s.Name == "" || s.Scope.Sent() {
 		return nil
 	}
-	return &Error{Path: "data.name", Msg: fmt.Sprintf("%s is a dataset that is stored on a cluster, but this run reads local files; "+
-		"train with `lockstep submit`, or use %s and set the data root to a local copy (on the command line, with --data-root DIR)",
+	return &Error{Path: "data.name", Msg: fmt.Sprintf("the dataset %s is stored on a cluster, so a local run cannot read it. "+
+		"Train on the cluster with `lockstep submit`. To train on a local copy instead, use %s "+
+		"and set the data root to the copy's folder (--data-root DIR on the command line)",
 		s.Name, remedy.Set("data.name", nil))}
 }
 

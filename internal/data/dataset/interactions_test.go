@@ -194,18 +194,18 @@ func TestWhatIsSaidOfInteractions(t *testing.T) {
 		`left out 1 row with no value in column "who"; the first is in line 7`: {ratings, nil},
 		"only 3 of 8 ratings count as liked":                                   {ratings + "7,c,2024-01-05,1\n", map[string]any{"min_rating": 4.5}},
 		"4 of 12 rows repeat an earlier user-item pair":                        {ratings + "9,a,2024-01-05,5\n9,a,2024-01-06,5\n", nil},
-		"in the order of their ids":                                            {sorted, nil},
-		"look like days that lack a year":                                      {"who,what,day,stars\n1,a,24-Jan,5\n1,b,3-Feb,5\n1,c,4-Feb,5\n", nil},
-		"if it is the day, write them":                                         {"who,what,day,stars\n1,a,Jan-24,5\n1,b,Feb-03,5\n1,c,Feb-14,5\n", nil},
-		"as the sum of the others]":                                            {"who,what,day,stars\n1,a,1,5\n1,b,2,5\n1,c,3,5\nTotal,,,\n", nil}, // without a field that the format lacks
-		`has no column "wht"`:                                                  {ratings, map[string]any{"item": "wht"}},
-		`column "who" is already used as the user column`:                      {ratings, map[string]any{"item": "who"}},
-		"min_rating requires a rating column":                                  {ratings, map[string]any{"rating": nil, "min_rating": 1}},
-		`rating "stars": "good" is not a number`:                               {ratings + "9,b,2024-01-05,good\n", nil},
-		`column "day": "soon"`:                                                 {ratings + "9,b,soon,1\n", nil},
-		"check that the column identifies users":                               {"who,what,day,stars\n1,a,1,1\n2,b,1,1\n", nil},
-		"no row has a value in both":                                           {"who,what,day,stars\n1,,1,1\n", nil},
-		"nothing to evaluate":                                                  {ratings, map[string]any{"test": "t.csv"}},
+		"sorted by item id":                               {sorted, nil},
+		"look like days that lack a year":                 {"who,what,day,stars\n1,a,24-Jan,5\n1,b,3-Feb,5\n1,c,4-Feb,5\n", nil},
+		"if it is the day, write them":                    {"who,what,day,stars\n1,a,Jan-24,5\n1,b,Feb-03,5\n1,c,Feb-14,5\n", nil},
+		"as the sum of the others]":                       {"who,what,day,stars\n1,a,1,5\n1,b,2,5\n1,c,3,5\nTotal,,,\n", nil}, // without a field that the format lacks
+		`has no column "wht"`:                             {ratings, map[string]any{"item": "wht"}},
+		`column "who" is already used as the user column`: {ratings, map[string]any{"item": "who"}},
+		"min_rating requires a rating column":             {ratings, map[string]any{"rating": nil, "min_rating": 1}},
+		`rating "stars": "good" is not a number`:          {ratings + "9,b,2024-01-05,good\n", nil},
+		`column "day": "soon"`:                            {ratings + "9,b,soon,1\n", nil},
+		"check that the column identifies users":          {"who,what,day,stars\n1,a,1,1\n2,b,1,1\n", nil},
+		"no row has a value in both":                      {"who,what,day,stars\n1,,1,1\n", nil},
+		"nothing to evaluate":                             {ratings, map[string]any{"test": "t.csv"}},
 	} {
 		spec, err := Decode(with(ratingsSection, c.changes))
 		var seen *Summary

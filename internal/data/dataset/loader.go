@@ -125,15 +125,18 @@ func (l *Loader) Close() {
 // are out of range.
 func (f *feed) check() error {
 	if f.sampler.Records() != f.reader.set.m.Records {
-		return fmt.Errorf("dataset: the sampler has %d records, but the dataset has %d", f.sampler.Records(), f.reader.set.m.Records)
+		return fmt.Errorf("dataset: the sampler expects %d records, but the dataset has %d; this is a bug in lockstep",
+			f.sampler.Records(), f.reader.set.m.Records)
 	}
 	for i, lane := range f.lanes {
 		if lane < 0 || lane >= f.sampler.Lanes() || i > 0 && lane <= f.lanes[i-1] {
-			return fmt.Errorf("dataset: the lanes %v must be in ascending order and less than %d", f.lanes, f.sampler.Lanes())
+			return fmt.Errorf("dataset: cannot load the batch slices (lanes) %v, which must be ascending and below %d; this is a bug in lockstep",
+				f.lanes, f.sampler.Lanes())
 		}
 	}
 	if f.epoch < 0 || f.step < 0 || f.step > f.sampler.StepsPerEpoch() {
-		return fmt.Errorf("dataset: step %d of epoch %d does not exist", f.step, f.epoch)
+		return fmt.Errorf("dataset: cannot start reading at step %d of epoch %d, which does not exist; an epoch has %d steps",
+			f.step, f.epoch, f.sampler.StepsPerEpoch())
 	}
 	return nil
 }

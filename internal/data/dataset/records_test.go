@@ -161,10 +161,10 @@ func TestRecordsOfAnotherFit(t *testing.T) {
 		change         func(m *shard.Manifest)
 		want           string
 	}{
-		"wider":  {csvSection, csvSection, func(m *shard.Manifest) { m.Input.Shape = []int{9} }, "trained on records of numbers of shape (9), but this job produces records of numbers of shape (4)"},
-		"tokens": {csvSection, csvSection, func(m *shard.Manifest) { m.Input.Tokens = 7 }, "trained on records of 4 tokens of 7"},
+		"wider":  {csvSection, csvSection, func(m *shard.Manifest) { m.Input.Shape = []int{9} }, "shape (9) as input, but this job's data has numbers of shape (4)"},
+		"tokens": {csvSection, csvSection, func(m *shard.Manifest) { m.Input.Tokens = 7 }, "4 tokens from a vocabulary of 7"},
 		"window": {with(csvSection, map[string]any{"format": "series", "window": 2, "horizon": 1}), with(csvSection, map[string]any{"format": "series", "window": 1, "horizon": 1}), nil,
-			"shape (2, 5), but this job produces records of numbers of shape (1, 5)"},
+			"shape (2, 5) as input, but this job's data has numbers of shape (1, 5)"},
 		"no channels": {idxSection, idxSection, func(m *shard.Manifest) { m.Fit.Columns = nil }, "cannot decode"},
 		"no shape":    {idxSection, idxSection, func(m *shard.Manifest) { m.Input.Shape = nil }, "the images have the shape"},
 	} {

@@ -62,7 +62,7 @@ func (s Spec) splitOf(m *shard.Manifest) (core.Split, error) {
 	case m.Split == shard.Validation:
 		v, ok := s.validation()
 		if !ok {
-			return v, errors.New("dataset: the prepared data is a validation set, but the job has no validation set")
+			return v, errors.New("dataset: cannot read the validation set, because the job does not define one in data.validation")
 		}
 		return v, nil
 	case m.Split == shard.All:
@@ -70,7 +70,7 @@ func (s Spec) splitOf(m *shard.Manifest) (core.Split, error) {
 	case m.Split != shard.Test:
 		return train, nil
 	case !hasTest:
-		return test, errors.New("dataset: the prepared data is a test set, but the job has no test set")
+		return test, errors.New("dataset: cannot read the test set, because the job does not define one in data.test")
 	}
 	return test, nil
 }

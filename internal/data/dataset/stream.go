@@ -253,7 +253,7 @@ func openNew(ctx context.Context, spec Spec, s core.Split, fitted *shard.Manifes
 // no records or shards yet.
 func newRecords(spec Spec, fitted *shard.Manifest, labelled bool) (*shard.Manifest, error) {
 	if spec.Options == nil {
-		return nil, &Error{Path: "data.format", Msg: "the spec has no format"}
+		return nil, &Error{Path: "data.format", Msg: "the job does not specify the format of its data"}
 	}
 	planes, err := spec.Options.Reader().Planes(fitted, labelled)
 	if err != nil {

@@ -123,7 +123,7 @@ func ReviewIdentifiers(ctx context.Context, spec Spec, root string, t *profile.T
 func review(ctx context.Context, spec Spec, root string, t *profile.Table, kind string, test func(context.Context, CSV, core.Split) error) error {
 	o, ok := spec.Options.(*CSV)
 	if !ok {
-		return &Error{Path: "data.format", Msg: fmt.Sprintf("the format is %s, but this operation requires csv", spec.Format)}
+		return &Error{Path: "data.format", Msg: fmt.Sprintf("only tables of format csv can be analyzed by column, but the data has format %s", spec.Format)}
 	}
 	if err := spec.Local(); err != nil {
 		return err
@@ -169,7 +169,7 @@ func HFFeatures(ctx context.Context, spec Spec, root string) (map[string]string,
 func Uninformative(ctx context.Context, spec Spec, root string, columns []string) ([]string, error) {
 	o, ok := spec.Options.(*CSV)
 	if !ok {
-		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("the format is %s, but this operation requires csv", spec.Format)}
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("only tables of format csv can be analyzed by column, but the data has format %s", spec.Format)}
 	}
 	if err := spec.Local(); err != nil {
 		return nil, err
@@ -246,7 +246,7 @@ func FitSeries(ctx context.Context, spec Spec, root string) (*shard.Manifest, er
 func localSeries(spec Spec) (*Series, error) {
 	o, ok := spec.Options.(*Series)
 	if !ok {
-		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("the format is %s, but this operation requires series", spec.Format)}
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("only data of format series can be analyzed as a time series, but the data has format %s", spec.Format)}
 	}
 	return o, spec.Local()
 }

@@ -79,7 +79,8 @@ func checkTokenizer(t Tokenizer) error {
 	case !hasEmbeddings(t):
 		return fmt.Errorf("the tokenizer has %d tokens, but the model has embeddings for %d; use the tokenizer that it was trained with", t.Loaded.VocabSize(), t.Size)
 	case t.Length <= special:
-		return fmt.Errorf("a length of %d tokens is used up by the special tokens, so no text fits; increase the length", t.Length)
+		return fmt.Errorf("the maximum text length of %d tokens is too short, because the special tokens alone take %d; increase the length",
+			t.Length, special)
 	}
 	return nil
 }

@@ -21,7 +21,8 @@ func (s Spec) OnlyInput(m *shard.Manifest, input, column string) (Spec, *shard.M
 	o.Tokenizers = slices.DeleteFunc(slices.Clone(o.Tokenizers), func(t Tokenizer) bool { return t.Input != input })
 	if column != "" {
 		if len(feature.Columns) != 1 {
-			return s, nil, fmt.Errorf("this input of the model consists of %d columns, %v, so a single column cannot replace it", len(feature.Columns), feature.Columns)
+			return s, nil, fmt.Errorf("cannot read the model's input %q from the single column %q, because it was trained on %d columns: %v",
+				input, column, len(feature.Columns), feature.Columns)
 		}
 		feature.Columns, only.Fit.Columns[0].Name = []string{column}, column
 		o.Columns = map[string]string{column: only.Fit.Columns[0].Type}

@@ -143,7 +143,7 @@ func TestMistakesWithPretrainedModels(t *testing.T) {
 		"model.mode=half":                   "frozen",
 		"model.output=tokens":               "not a language model",
 		"data.length=100":                   "reads at most 74 tokens",
-		"data.length=2":                     "no text fits",
+		"data.length=2":                     "2 tokens is too short",
 		"data.columns={category: category}": "has 0 columns of type text",
 		"data.columns={text: text, other: category, category: category}":    "name it in data.inputs",
 		"data={format: text, train: texts.csv}":                             "format",

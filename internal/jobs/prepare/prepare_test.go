@@ -96,7 +96,7 @@ func TestProblemsHaveAPlace(t *testing.T) {
 		"data.target=colour":       `colour`,
 		"model=[dense: 3]":         "but cross_entropy with 2 classes needs (2)",
 		"start.weights=gone.onnx":  "start.weights",
-		"augment=[{rotation: 10}]": "works on images",
+		"augment=[{rotation: 10}]": "rotation needs images",
 	} {
 		_, err := New(t.Context(), read(t, override), root)
 		var problems job.Problems

@@ -206,12 +206,16 @@ func tensorArray(f *datafile.File, t safetensors.Entry) *array {
 // invalid, or if it does not match the given size of the array's data.
 func (x *array) measure(bytes int64) error {
 	if len(x.Shape) == 0 {
-		return errors.New("is a single number, but its first axis must have one entry per record; repeat the number for each record")
+		return errors.New("is a single number, but it must have one entry per record; repeat the number for each record")
 	}
 	x.records, x.count = x.Shape[0], 1
 	for _, n := range x.Shape[1:] {
-		if n <= 0 || n > maxElements/int64(x.count) {
-			return fmt.Errorf("has the shape %s, but a record must have 1 to %d numbers; the first axis must have one entry per record", x.shapeText(), maxElements)
+		if n <= 0 {
+			return fmt.Errorf("has the shape %s, so its records are empty; every axis must have a length of at least 1", x.shapeText())
+		}
+		if n > maxElements/int64(x.count) {
+			return fmt.Errorf("has the shape %s, so each record is over the limit of %d numbers; "+
+				"check that the first axis has one entry per record", x.shapeText(), maxElements)
 		}
 		x.shape, x.count = append(x.shape, int(n)), x.count*int(n)
 	}

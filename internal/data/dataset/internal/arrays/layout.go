@@ -155,7 +155,7 @@ func planes(m *shard.Manifest, labelled bool) (all []shard.Plane, err error) {
 	t := m.Input.Target
 	switch count := shapes.Size(t.Shape); {
 	case len(all) == 0:
-		return nil, errors.New("the model was not trained on arrays; use the job that trained it")
+		return nil, errors.New("the job has data of format arrays, but the model was trained on another format; use the job file that it was trained with")
 	case labelled && t.Kind == shard.Value:
 		all = append(all, shard.Plane{Role: shard.RoleY, Type: shard.F32, Count: count})
 	case labelled && t.Kind == shard.Class:

@@ -72,7 +72,7 @@ func (s *augmentSite) fail(field, format string, args ...any) {
 // requireImage reports whether the records are images, and records an error if they are not.
 func (s *augmentSite) requireImage(kind string) bool {
 	if len(s.in.Shape) != 3 || s.in.Tokens > 0 {
-		s.fail("", "%s works on images (channels, height, width), but the records are %s", kind, recordName(s.in))
+		s.fail("", "%s needs images of shape (channels, height, width), but each record has %s", kind, recordName(s.in))
 		return false
 	}
 	return true
@@ -85,7 +85,8 @@ func (s *augmentSite) requireMovablePixels(kind string) bool {
 		return false
 	}
 	if i := slices.IndexFunc(s.targets, func(t nn.Target) bool { return len(t.Shape) > 1 }); i >= 0 {
-		s.fail("", "%s moves the pixels of the input, but not those of the target, which has the shape %s; remove it, and add augmented copies to the dataset yourself",
+		s.fail("", "%s cannot be used with a per-pixel target of shape %s, because it would move the pixels of the input but not of the target. "+
+			"Remove this augmentation, and add augmented copies to the dataset yourself",
 			kind, wording.Shape(s.targets[i].Shape))
 	}
 	return true
@@ -94,7 +95,7 @@ func (s *augmentSite) requireMovablePixels(kind string) bool {
 // requireFloats records an error if the input consists of tokens instead of floats.
 func (s *augmentSite) requireFloats(kind string) {
 	if s.in.Tokens > 0 {
-		s.fail("", "%s works on numbers, but the records are %s", kind, recordName(s.in))
+		s.fail("", "%s needs numeric inputs, but each record has %s", kind, recordName(s.in))
 	}
 }
 
@@ -105,7 +106,7 @@ func recordName(in nn.Value) string {
 	if in.Tokens > 0 {
 		return wording.Plural(in.Shape[0], "token")
 	}
-	return wording.Shape(in.Shape)
+	return "the shape " + wording.Shape(in.Shape)
 }
 
 // Check validates a list of augmentations against a dataset's inputs and targets, and returns any problems as
@@ -136,10 +137,11 @@ func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 			continue
 		}
 		if len(features) > 1 || features[0].Variable {
-			site.fail("", "%s does not support named inputs, except a single one of fixed size; remove it, or remove data.inputs", n.Kind)
+			site.fail("", "%s does not support named inputs if there are several, or if their size varies; "+
+				"remove this augmentation, or remove data.inputs", n.Kind)
 		} else if n.Kind == mixupName && in.AllTargets()[0].Name != "" {
 			// Named targets can have masks, which mixup cannot blend.
-			site.fail("", "%s does not support named targets; remove it, or remove outputs", n.Kind)
+			site.fail("", "%s does not support named targets; remove this augmentation, or remove the job's outputs section", n.Kind)
 		} else {
 			site.Args, site.errs = kinds[i].Args(n)
 			if len(site.errs) == 0 {

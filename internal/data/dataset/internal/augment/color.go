@@ -118,7 +118,7 @@ func eraseKind() augmentKind {
 			s.requireImage("erase")
 			least, most := s.Float("least"), s.Float("most")
 			if least > most {
-				s.fail("most", "most (%v) must not be smaller than least (%v)", most, least)
+				s.fail("most", "the largest area to erase (most: %v) must not be below the smallest (least: %v)", most, least)
 			}
 			stretch, probability := log(s.Float("ratio")), s.Float("probability")
 			return eachImage(func(p *canvas, row int, d draws) {

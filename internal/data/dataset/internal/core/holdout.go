@@ -160,12 +160,12 @@ func (h *Holdout) check(sizes partition.Sizes, file string) error {
 	}
 	if h.IsRestricted() && sizes[partition.InTraining] > 0 {
 		return &Error{Path: "data.unseen", File: file, Msg: fmt.Sprintf(
-			"too few records are known to be new to the start model, so there are none for %s. Specify files with new records in data.test "+
-				"and data.validation. If the model has seen none of the records, use %s", empty, remedy.Set("data.unseen.below", 1))}
+			"no records are left for %s, because the model in start.weights may already have been trained on nearly all of them. "+
+				"Specify files with new records in data.test and data.validation. If the model has seen none of the records, use %s", empty, remedy.Set("data.unseen.below", 1))}
 	}
 	if h.Column != "" && h.Test.Folds == 0 {
 		return &Error{Path: h.ColumnField(), File: file, Msg: fmt.Sprintf(
-			"column %q leaves no rows for %s; use the column to assign some labeled rows to that set, or hold out a fraction instead", h.Column, empty)}
+			"the split column %q assigns no labeled rows to %s; assign some in that column, or hold out a fraction instead", h.Column, empty)}
 	}
 	advice, key := "lower the fraction", "group"
 	if h.Test.Folds > 0 {

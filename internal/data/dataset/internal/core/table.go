@@ -160,8 +160,8 @@ func SameInput(m *shard.Manifest, dims []int, tokens int) error {
 		if tokens == 0 {
 			return "numbers of shape " + wording.Shape(dims)
 		}
-		return fmt.Sprintf("%d tokens of %d", shapes.Size(dims), tokens)
+		return fmt.Sprintf("%d tokens from a vocabulary of %d", shapes.Size(dims), tokens)
 	}
-	return fmt.Errorf("the model was trained on records of %s, but this job produces records of %s; use the job that trained it",
+	return fmt.Errorf("the model expects %s as input, but this job's data has %s; use the job file that the model was trained with",
 		text(m.Input.Shape, m.Input.Tokens), text(dims, tokens))
 }

@@ -56,7 +56,7 @@ func (e *Vector) Encode(dst []byte, v Value) (out []byte, r Result) {
 		if math.IsNaN(x) {
 			r.Err = errNull
 		} else if !(Number{c.Shift, c.Scale, c.Clip}).Put(out[len(dst)+4*i:], x) {
-			r.Err = errors.New("is too far from the training set's values")
+			r.Err = errors.New("has a number that is too far outside the range of the training data to be normalized")
 		}
 	}
 	return out, r

@@ -297,7 +297,7 @@ func Encoder(o *Images) imagefile.Resize {
 // training images.
 func (o *Images) given(m *shard.Manifest, _ []string) (err error) {
 	if o.Normalise {
-		return &core.Error{Path: "data.normalise", Msg: "normalise measures the training images, but there are none; set mean and std instead"}
+		return &core.Error{Path: "data.normalise", Msg: "cannot compute the mean and standard deviation without training images; set data.mean and data.std instead"}
 	}
 	m.Input.Shape = []int{ChannelCount(o), o.Height, o.Width}
 	m.Fit.Decoder = cmp.Or(o.Decoder, defaultDecoder)

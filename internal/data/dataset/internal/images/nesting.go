@@ -95,8 +95,8 @@ func hasSeveralLabels(parts [][]member, folder string) bool {
 }
 
 func splitsError(s core.Split, train, other, alternative string) error {
-	return &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("the archives contain the splits %s and %s; "+
-		"select each split in the job, as in {path: %q, under: %[1]q}, or %[4]s", train, other, s.Files.Path, alternative)}
+	return &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("the archives contain both the folders %s and %s, which look like separate splits. "+
+		"Select one folder for each split in the job, as in {path: %q, under: %[1]q}, or %[4]s", train, other, s.Files.Path, alternative)}
 }
 
 // foldersAt returns the sorted paths of the folders that contain images and lie at the given depth, where 0 is the top

@@ -46,7 +46,8 @@ func Values(m *shard.Manifest, rules imagefile.Rules, draw func(out []byte, img 
 			return core.NewRecord(out), draw(out, img)
 		case []byte:
 			if len(v) != len(out) {
-				return core.Record{}, fmt.Errorf("the image has %s, but the model reads %d, in the shape %s", wording.Plural(len(v), "pixel"), len(out), wording.Shape(m.Input.Shape))
+				return core.Record{}, fmt.Errorf("the image has %s, but the model expects %d pixels in the shape %s",
+					wording.Plural(len(v), "pixel"), len(out), wording.Shape(m.Input.Shape))
 			}
 			return core.NewRecord(v), nil
 		}

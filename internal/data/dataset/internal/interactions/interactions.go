@@ -150,8 +150,8 @@ func (o *Interactions) fit(ctx context.Context, e *core.Env, s core.Split, m *sh
 		size += 3 * (len(item) + 4) // The manifest of each of the three splits contains the item IDs.
 	}
 	if size > maxFit {
-		return nil, &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("the histories of %d users and the ids of %d items take %d MiB, but a model holds at most %d MiB; "+
-			"leave out old rows or inactive users, or shorten the ids", len(l.users), len(l.items), size>>20+1, maxFit>>20)}
+		return nil, &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("the data is too large for a recommender: the histories of %d users and the ids of %d items "+
+			"take %d MiB in the model file, and the limit is %d MiB. Leave out old rows or inactive users, or shorten the ids", len(l.users), len(l.items), size>>20+1, maxFit>>20)}
 	}
 	n := len(l.items)
 	feature := func(name string, length int) shard.Feature {

@@ -60,7 +60,9 @@ func (o *Interactions) later(ctx context.Context, e *core.Env, s core.Split, m *
 		}
 	}
 	if len(cuts) == 0 {
-		return source{}, &core.Error{Path: s.Path, File: s.Files.Path, Msg: "there is nothing to evaluate, because no row pairs a user from the training data with a known item that is new to that user; use interactions that happened after the training data"}
+		return source{}, &core.Error{Path: s.Path, File: s.Files.Path, Msg: "there is nothing to evaluate, because none of the rows is usable. " +
+			"A row needs a user and an item that both occur in the training data, but not together. " +
+			"Use interactions that happened after those in the training data"}
 	}
 	out.report(l, s, o.Repeats)
 	return source{slices.Values(cuts), m.Fit.Interactions.Likes}, nil

@@ -299,7 +299,8 @@ func (r *reader) describe(l *log, split core.Split) core.Part {
 		warn(core.Topic{Kind: "doubtful times"}, "data.time", "%s", doubt)
 	}
 	if l.sortedByItem() {
-		warn(core.Topic{}, "data.time", "each user's items are in the order of their ids, so the model learns that order, and the result will look too good; set data.time to the time column, or shuffle the rows")
+		warn(core.Topic{}, "data.time", "each user's rows are sorted by item id, not by time. "+
+			"The model will learn that order, and its metrics will look too good. Set data.time to the time column, or shuffle the rows")
 	}
 	for _, n := range r.Notes {
 		core.NotesOf(&p).Warnings = append(core.NotesOf(&p).Warnings, core.NoteWarning(&p, r.Rows, n))

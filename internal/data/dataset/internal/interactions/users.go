@@ -26,7 +26,8 @@ func (o *Interactions) each(ctx context.Context, e *core.Env, s core.Split, m *s
 		return o.eachUser(ctx, e, s, m, f)
 	}
 	if len(s.Keep) > 0 {
-		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "columns cannot be copied to the output, because each prediction is for a user with many rows; to copy columns, predict on a table of users"}
+		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "cannot copy input columns to the output, because the input has many rows per user " +
+			"and the output has one. To copy columns, predict on a table with one row per user"}
 	}
 	l, err := o.read(ctx, e, s, &m.Fit)
 	if err != nil {
