@@ -183,7 +183,7 @@ func until(ctx context.Context, ready func() error) error {
 		// Pause at least as long as the check took, so that expensive checks do not saturate the leader.
 		case <-time.After(max(20*time.Millisecond, time.Since(began))):
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", ctx.Err(), err)
+			return fmt.Errorf("the benchmark gave up waiting for its cluster: %w (%w)", err, ctx.Err())
 		}
 	}
 }
@@ -202,7 +202,7 @@ func (t *clusterBench) sessions(ctx context.Context) error {
 func (t *clusterBench) checked(ctx context.Context) error {
 	return until(ctx, func() error {
 		if n := t.fleet.unchecked(); n > 0 {
-			return fmt.Errorf("the leader has not reached %d of %d workers", n, t.options.Workers)
+			return fmt.Errorf("the leader has not yet checked its connection to %d of the %d workers", n, t.options.Workers)
 		}
 		return nil
 	})
@@ -246,7 +246,7 @@ func (t *clusterBench) start(ctx context.Context, r *ClusterResult) error {
 		busy := 0
 		for _, j := range jobs {
 			if j.GetState() != pb.JobState_JOB_STATE_RUNNING {
-				return fmt.Errorf("job %s should be running, but it is %s (%s)", j.GetId(), j.GetState(), j.GetReason())
+				return fmt.Errorf("job %s should be running, but it is %s (%s)", j.GetId(), stateName(j.GetState()), j.GetReason())
 			}
 			busy += len(j.GetMembers())
 		}

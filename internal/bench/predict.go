@@ -84,8 +84,17 @@ func (o PredictOptions) Validate() error {
 			errs = append(errs, fmt.Errorf("a global batch of %d is too small: it needs at least one record for each of the %d lanes (slices of the batch)", o.GlobalBatch, max(n, o.Lanes)))
 		}
 	}
-	if o.Computing < 0 || o.Threads < 0 || o.GlobalBatch < 0 || o.Lanes < 0 {
-		errs = append(errs, errors.New("the compute time, the number of threads, the global batch and the number of lanes must not be negative"))
+	if o.Computing < 0 {
+		errs = append(errs, fmt.Errorf("the compute time must not be negative, but it is %v", o.Computing))
+	}
+	if o.Threads < 0 {
+		errs = append(errs, fmt.Errorf("the number of threads must not be negative, but it is %v", o.Threads))
+	}
+	if o.GlobalBatch < 0 {
+		errs = append(errs, fmt.Errorf("the global batch must not be negative, but it is %v", o.GlobalBatch))
+	}
+	if o.Lanes < 0 {
+		errs = append(errs, fmt.Errorf("the number of lanes must not be negative, but it is %v", o.Lanes))
 	}
 	return errors.Join(errs...)
 }

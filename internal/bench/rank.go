@@ -17,7 +17,8 @@ func AllReduceRank(ctx context.Context, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<16)
 	if !lines.Scan() {
-		return fmt.Errorf("bench rank is started by other benchmarks, and it received no arguments on standard input: %w", errors.Join(lines.Err(), io.ErrUnexpectedEOF))
+		return fmt.Errorf("`lockstep bench rank` is an internal command that other benchmarks start; do not run it directly. "+
+			"It received no arguments on standard input: %w", errors.Join(lines.Err(), io.ErrUnexpectedEOF))
 	}
 	r := &benchRank{out: out}
 	if _, err := fmt.Sscan(lines.Text(), &r.rank, &r.world, &r.kind, &r.segment, &r.link.Rate, &r.link.Latency, &r.link.tcp, &r.link.host); err != nil {

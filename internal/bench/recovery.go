@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
@@ -208,6 +209,11 @@ func (p *recoveryBench) measure(ctx context.Context, kind string) (RecoveryResul
 	return r, nil
 }
 
+// stateName returns the name of a job state as error messages show it, such as "queued".
+func stateName(s pb.JobState) string {
+	return strings.ToLower(strings.TrimPrefix(s.String(), "JOB_STATE_"))
+}
+
 // endBackoff cancels and resumes the job if it has a warning. A job warns when it excludes a worker that has died
 // repeatedly, and resuming it ends that exclusion.
 func (p *recoveryBench) endBackoff(ctx context.Context) error {
@@ -254,7 +260,10 @@ func (p *recoveryBench) healthy(ctx context.Context) (leader string, err error) 
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			return "", fmt.Errorf("the benchmark stopped waiting for its job to train on all workers with all coordinators alive; the job is %s (%s): %w", job.GetState(), job.GetReason(), ctx.Err())
+			return "", fmt.Errorf("the benchmark gave up waiting for its cluster to become healthy (%w). "+
+				"The job is %s (%s) and has %d of %d workers; %d of %d coordinators are alive",
+				ctx.Err(), stateName(job.GetState()), job.GetReason(),
+				len(job.GetMembers()), p.options.Cluster.Workers, alive, p.options.Cluster.Coordinators)
 		}
 	}
 }

@@ -39,7 +39,8 @@ func ScaleRank(ctx context.Context, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<16)
 	if !lines.Scan() {
-		return fmt.Errorf("bench worker is started by other benchmarks, and it received no arguments on standard input: %w", errors.Join(lines.Err(), io.ErrUnexpectedEOF))
+		return fmt.Errorf("`lockstep bench worker` is an internal command that other benchmarks start; do not run it directly. "+
+			"It received no arguments on standard input: %w", errors.Join(lines.Err(), io.ErrUnexpectedEOF))
 	}
 	r := &scaleRank{out: out}
 	if _, err := fmt.Sscan(lines.Text(), &r.rank, &r.workers, &r.model, &r.arithmetic, &r.threads, &r.link.Rate, &r.link.Latency, &r.gradients, &r.localSteps); err != nil {

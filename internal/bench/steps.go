@@ -41,7 +41,7 @@ func (s *steps) await(ctx context.Context, after uint64) error {
 		select {
 		case <-time.After(time.Millisecond):
 		case <-ctx.Done():
-			return fmt.Errorf("the benchmark stopped waiting for its job to finish another training step: %w", ctx.Err())
+			return fmt.Errorf("the benchmark gave up waiting for the next training step of its job (%w)", ctx.Err())
 		}
 	}
 }

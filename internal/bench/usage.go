@@ -147,7 +147,7 @@ func (t *clusterBench) scrape(ctx context.Context, address string, into map[stri
 		}
 	}
 	if found < len(into) {
-		return fmt.Errorf("the response (%s) has only %d of the %d expected metrics", answer.Status, found, len(into))
+		return fmt.Errorf("the metrics endpoint returned only %d of the %d expected metrics (HTTP status %s)", found, len(into), answer.Status)
 	}
 	return nil
 }

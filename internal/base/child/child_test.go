@@ -105,11 +105,20 @@ func TestFailuresNameCauseAndActivity(t *testing.T) {
 		"goroutine": "panic: elsewhere, while reading goroutine",
 		"recursion": "panic: stack overflow, while reading recursion",
 		"grow":      "out of memory (the limit is 0.125 GiB), while reading grow",
-		"exit":      "the process ended without a result (exit status 3), as it does when the machine runs out of memory, while reading exit",
 	} {
 		_, err := act().Call(t.Context(), r, request)
 		if _, failed := errors.AsType[*Failure](err); err == nil || err.Error() != want || failed == (request == "error") {
 			t.Errorf("%s: got %v, want %s", request, err, want)
+		}
+	}
+
+	_, err := act().Call(t.Context(), r, "exit")
+	if _, failed := errors.AsType[*Failure](err); !failed {
+		t.Fatalf("exit: got %v, want a Failure", err)
+	}
+	for _, fact := range []string{"exit status 3", "out of memory", "while reading exit"} {
+		if !strings.Contains(err.Error(), fact) {
+			t.Errorf("exit: %q does not mention %q", err, fact)
 		}
 	}
 }

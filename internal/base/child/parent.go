@@ -90,7 +90,7 @@ func (r *Runner) attempt(ctx context.Context, task string, request []byte, uses 
 	case err == nil && last.Kind == kindPanic:
 		return nil, &Failure{Cause: &panics.Error{Value: last.Text}, Trace: last.Body}
 	case errors.Is(err, ErrStart):
-		return nil, fmt.Errorf("%w; it ended with %v: %.1000s", err, ended, bytes.TrimSpace(p.output.tail))
+		return nil, fmt.Errorf("%w: it exited during startup (%v) and printed: %.1000s", err, ended, bytes.TrimSpace(p.output.tail))
 	case watched.Err() != nil:
 		return nil, &Failure{Cause: context.Cause(watched), Trace: p.output.tail}
 	case outOfMemory.Match(p.output.tail):
@@ -200,7 +200,7 @@ func awaitGreeting(out *bufio.Reader) error {
 		case strings.HasSuffix(line, greeting()):
 			return nil
 		case strings.Contains(line, argument):
-			return fmt.Errorf("%w: the executable was replaced by another version, so restart this process", ErrStart)
+			return fmt.Errorf("%w: the lockstep executable was replaced by another version while it was running; restart lockstep", ErrStart)
 		case err != nil:
 			return ErrStart
 		}
@@ -227,7 +227,7 @@ func crash(output []byte, ended error) error {
 	if m := crashLine.FindSubmatch(output); m != nil {
 		return &panics.Error{Value: fmt.Sprintf("%.1000s", m[1])}
 	}
-	return fmt.Errorf("the process ended without a result (%v), as it does when the machine runs out of memory", ended)
+	return fmt.Errorf("a lockstep helper process exited unexpectedly (%v); the machine may have run out of memory", ended)
 }
 
 // tailWriter keeps the end of what is written to it.

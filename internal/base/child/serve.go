@@ -64,7 +64,8 @@ func (t Task[Request, Result]) handle(ctx context.Context, body []byte) (_ []byt
 	}
 	body, err = encode(result)
 	if len(body) > maxResult {
-		return nil, fmt.Errorf("the result is too large for lockstep's helper process to hand back: it has %d MiB, but the limit is %d MiB", len(body)>>20, maxResult>>20)
+		return nil, fmt.Errorf("a lockstep helper process produced a result of %d MiB, which is over the limit of %d MiB",
+			len(body)>>20, maxResult>>20)
 	}
 	return body, err
 }
@@ -92,8 +93,8 @@ func Serve(tasks ...Handler) int {
 
 	// Run the requested task, and send its result or its panic as the last message.
 	var body []byte
-	err = fmt.Errorf("lockstep started a helper process to run %q, but that process does not know this operation; "+
-		"the executable may have been replaced by another release, so restart lockstep", request.Text)
+	err = fmt.Errorf("a lockstep helper process does not support the operation %q. "+
+		"The lockstep executable may have been replaced while it was running; restart lockstep", request.Text)
 	for _, t := range tasks {
 		if t.name() == request.Text {
 			body, err = t.handle(ctx, request.Body)

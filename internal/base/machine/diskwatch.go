@@ -111,7 +111,7 @@ func (w *DiskWatch) Run(ctx context.Context, work func() error) error {
 			stopping += checkEvery
 		}
 		if err := w.check(); err != nil && stopping >= stopGrace {
-			return fmt.Errorf("the process had to stop without closing its files: %w", err)
+			return fmt.Errorf("lockstep could not shut down cleanly: %w", err)
 		}
 	}
 }
