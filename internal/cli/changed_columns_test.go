@@ -155,7 +155,7 @@ func TestContinuedModelAndAnEmptyColumn(t *testing.T) {
 
 func TestColumnThatNamesTheSplit(t *testing.T) {
 	t.Chdir(t.TempDir())
-	const obeyed, ambiguous, feature = "marks are held out", "the column seems to assign", ""
+	const obeyed, ambiguous, feature = "marks are held out", "the column seems to mark rows", ""
 	for column, want := range map[string]string{
 		"x: train valid test": obeyed, "x: Training PublicTest PrivateTest": obeyed, "x: train val test restval": obeyed,
 		"is_train: True False": obeyed, "isTest: 0 1": obeyed, "train: T F": ambiguous, "split: 0 1 2": ambiguous,

@@ -67,7 +67,7 @@ func TestFormattedChats(t *testing.T) {
 		for _, piece := range typedJSON[struct{ Sample []dataset.Piece }](t, args...).Sample {
 			got += map[bool]string{false: piece.Text, true: "⟦" + piece.Text + "⟧"}[piece.Loss]
 		}
-		if out, _ := typed(t, args...); got != c.want || strings.Contains(out, "have no answer masks") != c.warns {
+		if out, _ := typed(t, args...); got != c.want || strings.Contains(out, "trained on the prompts too") != c.warns {
 			t.Errorf("%s: trains on %q, want %q, and a warning: %v\n%s", c.record, got, c.want, c.warns, out)
 		}
 	}
@@ -75,7 +75,7 @@ func TestFormattedChats(t *testing.T) {
 
 func TestFormattedChatsThatPromptsWillNotMatch(t *testing.T) {
 	tier.From(t, tier.CI)
-	const other, closed = "with markup", "use `data.enable_thinking: true`"
+	const other, closed = "the markup of", "use `data.enable_thinking: true`"
 	for _, c := range []struct{ family, text, want string }{
 		{"qwen3", askedInChatML + "b", ""},
 		{"smollm2", askedInChatML + "b", ""},
@@ -91,7 +91,7 @@ func TestFormattedChatsThatPromptsWillNotMatch(t *testing.T) {
 		enterFamily(t, c.family)
 		write(t, "train.jsonl", textRecord(c.text)+"\n")
 		out, err := typed(t, "data", "job.yaml")
-		if err != nil || !strings.Contains(out, "have no answer masks") || strings.Contains(out, other) != (c.want == other) || strings.Contains(out, closed) != (c.want == closed) {
+		if err != nil || !strings.Contains(out, "trained on the prompts too") || strings.Contains(out, other) != (c.want == other) || strings.Contains(out, closed) != (c.want == closed) {
 			t.Errorf("%s, %q: want the warning %q: %v\n%s", c.family, c.text, c.want, err, out)
 		}
 	}

@@ -315,12 +315,12 @@ func TestListsAreCutOrRefusedByName(t *testing.T) {
 	hubtest.Write(t, root, "odd.csv", "neg,y\n['w4'],1\n['w5'],2\n")
 	hubtest.Write(t, root, "odd.jsonl", `{"query": "w4", "pos": [], "neg": null}`+"\n"+`{"query": ["w4"], "pos": "w5"}`+"\n"+strings.Repeat(`{"query": "w4", "pos": "w5", "neg": "w6"}`+"\n", 2))
 	for want, overrides := range map[string][]string{
-		"up to 3 negatives in a row, of which the first 2": {"data.max_negatives=2"},
+		"up to 3 negative examples per row, but only the first 2": {"data.max_negatives=2"},
 		`"pos" holds lists`:                           {"loss={contrastive: {anchor: pos}}"},
 		`"neg" holds lists`:                           {"data.train=python.csv"},
-		`"query" has lists among its texts`:           {"data.train=odd.jsonl"},
+		`"query" hold a list`:                         {"data.train=odd.jsonl"},
 		`"pos" is an empty list`:                      {"data.train=odd.jsonl"},
-		`"neg" has lists among its texts`:             {"data.train=odd.csv", "data.target=y", "data.columns={neg: text, y: number}"},
+		`"neg" hold a list`:                           {"data.train=odd.csv", "data.target=y", "data.columns={neg: text, y: number}"},
 		"query and document apply only to embeddings": {"model.output=head", "data.prompts={query: w4}"},
 		"positives and negatives":                     {"model.output=head", "data.columns.neg=ignore"},
 	} {

@@ -243,7 +243,8 @@ func TestColumnsThatPairsDoNotReadAreNamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if notes := strings.Join(j.Notes(), "\n"); !strings.Contains(notes, "column \"hit\" is not used, so every row counts as a matching pair; if it is a label, use `--set data.target=hit`, or") || strings.Contains(notes, "grade") {
+	if notes := strings.Join(j.Notes(), "\n"); !strings.Contains(notes, `column "hit" is not used`) ||
+		!strings.Contains(notes, "`--set data.target=hit`") || strings.Contains(notes, "grade") {
 		t.Error(notes)
 	}
 }

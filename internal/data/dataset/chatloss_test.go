@@ -66,13 +66,13 @@ func TestRecordsThatNeedTheNewestRules(t *testing.T) {
 func TestRecordsThatAllRulesReadAlike(t *testing.T) {
 	for _, c := range []struct{ file, content, want, warning string }{
 		{"a.jsonl", corrected(`"content": "bb", "train": true, "loss_weight": 1.0, "masked": false, "loss": null`), bothAnswers, ""},
-		{"a.jsonl", corrected(`"content": "bb", "loss_weight": 0.5`), bothAnswers, `masks are ignored in 1 conversation (this is the first): "loss_weight";`},
+		{"a.jsonl", corrected(`"content": "bb", "loss_weight": 0.5`), bothAnswers, `masks are ignored in 1 conversation (this is the first): "loss_weight".`},
 		{"a.jsonl", corrected(`"content": "bb", "train_detail": [{"train": false}, {"train": true}]`), bothAnswers, `: "train_detail";`},
 		{"a.jsonl", corrected(`"content": [{"type": "text", "text": "b", "weight": 0}, {"type": "text", "text": "b"}]`),
 			strings.Replace(bothAnswers, "bb", "b\nb", 1), `"weight" on a part`},
 		{"a.jsonl", strings.Replace(twoTurns, `"c"`, `"c", "train": true`, 1), bothAnswers, `"train" on a message of the user`},
 		{"a.jsonl", strings.Replace(twoTurns, `"c"`, `"c", "loss_weight": 0`, 1), bothAnswers, ""},
-		{"a.jsonl", twoTurns + "\n" + `{"prompt": "a", "completion": [{"role": "assistant", "content": "b", "weight": 0}]}`, bothAnswers, "1 conversation skipped"},
+		{"a.jsonl", twoTurns + "\n" + `{"prompt": "a", "completion": [{"role": "assistant", "content": "b", "weight": 0}]}`, bothAnswers, "skipped 1 conversation"},
 		{"a.jsonl", `{"instruction": "a", "output": "b", "text": "b"}`, "^[b$]", `"text" differs from the record's conversation`},
 		{"a.jsonl", `{"instruction": "a", "output": "new", "text": "q a r old"}`, "^[q a r old$]", `to train on the conversation, remove "text"`},
 		{"a.jsonl", `{"text": "b"}` + "\n" + `{"instruction": "", "output": "", "text": ""}`, "^[b$]", `are ignored in 1 line`},

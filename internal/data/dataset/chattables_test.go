@@ -19,7 +19,7 @@ func TestChatsInTables(t *testing.T) {
 		"usual columns": {"a.csv", "prompt,completion\r\na,b\r\n\" c\n\",\"d \"\r\n", table, []string{"^?a$\n![b$]", "^? c\n$\n![d $]"}, ""},
 		"named columns": {"a.tsv", "id\tr\tsystem\tq\n1\tb\ts\ta\n", named, []string{"^#s$\n?a$\n![b$]"}, ""},
 		"one name":      {"a.csv", "title\n\nPrompt;r\na;b\n", Language{Answer: "r"}, []string{"^?a$\n![b$]"}, ""},
-		"no answer":     {"a.csv", "q,r\na,\nc,d\n", named, []string{"^?c$\n![d$]"}, "1 conversation skipped"},
+		"no answer":     {"a.csv", "q,r\na,\nc,d\n", named, []string{"^?c$\n![d$]"}, "skipped 1 conversation"},
 		"names win":     {"a.jsonl", `{"text": "t", "q": "a", "r": true}`, named, []string{"^?a$\n![true$]"}, `are ignored in 1 line (this is the first): "text"`},
 		"usual form":    {"a.jsonl", `{"prompt": "a", "completion": "b"}`, named, []string{"^?a$\n![b$]"}, ""},
 		"alpaca":        {"a.csv", "instruction,input,output\na,,b\nc,d,e\n", table, []string{"^?a$\n![b$]", "^?c\nd$\n![e$]"}, ""},

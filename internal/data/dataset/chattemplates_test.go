@@ -215,7 +215,7 @@ func TestReasoningThatIsNotTrainedIsNamed(t *testing.T) {
 	}
 	o.TemplateArguments = map[string]any{"enable_thinking": false}
 	_, _, seen := d.batch(t)
-	if w := seen.Warnings; len(w) != 1 || w[0].Line != 2 || !strings.Contains(w[0].Message, "the reasoning of 2 conversations is not trained") {
+	if w := seen.Warnings; len(w) != 1 || w[0].Line != 2 || !strings.Contains(w[0].Message, "reasoning in 2 conversations") {
 		t.Errorf("without thinking: %v", w)
 	}
 }

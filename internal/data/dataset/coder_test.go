@@ -77,7 +77,11 @@ func TestCoderOfOtherData(t *testing.T) {
 	unnamed := textManifest(4, "a")
 	unnamed.Input.Tokens++
 	for name, m := range map[string]*shard.Manifest{"longer": textManifest(5, "a"), "unnamed": unnamed, "empty": textManifest(4), "none": {}} {
-		if _, err := text.Coder(m); err == nil || !strings.Contains(err.Error(), "are in its vocabulary, and the job has 4 tokens per record") {
+		want := "4 tokens per record"
+		if name == "unnamed" || name == "empty" {
+			want = "no usable vocabulary"
+		}
+		if _, err := text.Coder(m); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v", name, err)
 		}
 	}

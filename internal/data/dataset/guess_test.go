@@ -75,7 +75,7 @@ func TestGuessesAreCheckedAgainstTheColumn(t *testing.T) {
 		{"x", orEmpty(list("[%d.5, %d]")), "list", "vector", ""},
 		{"x", orEmpty(list("[%d, %d]")), "list", "list", "use `--set data.columns.x=vector`"},
 
-		{"price", of("R%d", 100, 3, 120), "category", "category", "without letters if they are amounts, or else use `--set data.columns.price=category`"},
+		{"price", of("R%d", 100, 3, 120), "category", "category", "If they are codes, confirm that with `--set data.columns.price=category`"},
 		{"x", of("R%d", 100, 3, 120), "category", "category", "are read as codes"},
 		{"route", of("S%d", 100, 3, 120), "category", "category", ""},
 		{"x", of("21-01-%d", 10, 1, 18), "category", "category", "use `--set data.columns.x=category` if they are not dates"},

@@ -56,11 +56,11 @@ func TestDominantValues(t *testing.T) {
 		return writeTree(t, map[string]string{"t.csv": rowsOf("x,y", 100, func(i int) string { return fmt.Sprintf("%d,%d", i*i%17, 1+i%10) }) + last})
 	}
 	wantWarnings(t, tableSection(nil), table("3,14\n"))
-	wantWarnings(t, tableSection(nil), table("3,-700\n"), `columns.y: t.csv: the single value -700 makes up 99 % of the variance`)
-	wantWarnings(t, tableSection(nil), table("9000,4\n"), `columns.x: t.csv: the single value 9000`)
+	wantWarnings(t, tableSection(nil), table("3,-700\n"), `columns.y: t.csv: the outlier -700 makes up 99 %`)
+	wantWarnings(t, tableSection(nil), table("9000,4\n"), `columns.x: t.csv: the outlier 9000`)
 	wantWarnings(t, tableSection(object{"normalise": "quantile"}), table("9000,4\n"))
 	wantWarnings(t, tableSection(nil), table("3,550\n"), "left out as a total")
-	wantWarnings(t, tableSection(object{"rules": 2}), table("3,550\n"), `columns.y: t.csv: the single value 550`)
+	wantWarnings(t, tableSection(object{"rules": 2}), table("3,550\n"), `columns.y: t.csv: the outlier 550`)
 }
 
 func TestOutputOfRAndDatabaseClients(t *testing.T) {

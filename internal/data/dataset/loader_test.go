@@ -232,7 +232,7 @@ func TestChangedFile(t *testing.T) {
 			continue
 		}
 		bad++
-		for _, want := range []string{"images: shard", "differs from what was submitted", "submit the job again"} {
+		for _, want := range []string{"images: the data differs from what was submitted", "shard", "submit the job again"} {
 			if !strings.Contains(err.Error(), want) {
 				t.Errorf("%q lacks %q", err, want)
 			}

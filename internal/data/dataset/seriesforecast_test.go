@@ -70,7 +70,7 @@ func TestForecastRecords(t *testing.T) {
 		"stride":       {fields{"stride": 2}, counting(1, 7), []string{"1 2>3, 3 4>5, 5 6>7"}},
 		"known":        {fields{"known": "p"}, promotions, []string{"1 0 1 2 1 0>3, 2 1 0 3 0 1>4"}},
 		"known steps":  {fields{"known": "p", "horizon": []any{1, 2}}, promotions, []string{"1 0 0 2 1 1>3 4"}},
-		"short window": {fields{"known": "p", "horizon": []any{1, 3}}, promotions, []string{"data.window: the window has 2 rows, but with known columns or calendar features it needs one row for each of the 3 forecast steps; set it to at least 3"}},
+		"short window": {fields{"known": "p", "horizon": []any{1, 3}}, promotions, []string{"data.window: a window of 2 rows is too short to forecast 3 steps with data.known or data.calendar; set data.window to at least 3"}},
 		"calendar":     {fields{"calendar": "weekday", "window": 1}, counting(6, 8), []string{"6 0 0 0 0 0 0 1>7, 7 1 0 0 0 0 0 0>8"}},
 		"missing step": {fields{"horizon": []any{1, 2}, "missing": "last"}, "t,n\n1,1\n2,2\n3,3\n5,5\n6,6\n7,7\n",
 			[]string{"1 2>3 NaN, 2 3>NaN 5, 3 5>6 7"}},

@@ -88,7 +88,7 @@ func TestRecordsOfPeriods(t *testing.T) {
 		"numbers":                   {nil, "t,n\n1,1\n2,2\n", "t.csv: the period is day, but the times are numbers"},
 		"dates":                     {fields{"period": "step"}, sales, "t.csv: the period is step, but the time 2024-01-01 is not a whole number"},
 		"weekly totals":             {nil, spaced(8, 7*24), "t.csv: the rows are 7 days apart, but the period is one day"},
-		"a wrong year":              {nil, sales + "2924-01-01,1\n", "t.csv: 328714 days from 2024-01-01 to 2924-01-01 have no row"},
+		"a wrong year":              {nil, sales + "2924-01-01,1\n", "t.csv: the time series is almost empty: 328714 days from 2024-01-01 to 2924-01-01 have no row"},
 		"a bad number":              {nil, sales + "2024-01-02,x\n", `t.csv: line 8: target "n": "x" is not a number`},
 		"a wrong column":            {fields{"combine": fields{"m": "sum"}}, sales, `data.combine: t.csv has no column "m"`},
 	} {
@@ -186,7 +186,7 @@ func TestHistoryOfAnotherFrequency(t *testing.T) {
 
 // Go values count as consecutive rows, so their times must agree.
 func TestValuesOfAnotherFrequency(t *testing.T) {
-	for period, want := range map[any]string{nil: "the rows are 7 days apart", "day": "row 2 is not the day after the row before it"} {
+	for period, want := range map[any]string{nil: "the rows are 7 days apart", "day": "row 2 is not exactly one day after"} {
 		spec, m, _ := build(t, with(plainSeries, map[string]any{"period": period, "window": 4}), writeFiles(t, map[string][]byte{"t.csv": []byte(counting(1, 9))}))
 		v, err := NewValues(spec, fitOf(m))
 		if err != nil {

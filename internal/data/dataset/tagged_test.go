@@ -84,7 +84,7 @@ func TestTaggedWarnings(t *testing.T) {
 	if _, header, err := readTagged(t, "a.conll", "word tag\na B-X\n", nil); err != nil || !strings.Contains(fmt.Sprint(header.Warnings), `the tag "tag" does not follow`) {
 		t.Errorf("a header gives %v, %v", header, err)
 	}
-	for _, want := range []string{"1 sentence of more than 16 tokens", "1 word without a token", "numbers without names"} {
+	for _, want := range []string{"1 sentence of more than 16 tokens", "1 word for which the tokenizer", "numbers without names"} {
 		if !strings.Contains(fmt.Sprint(seen.Warnings), want) {
 			t.Errorf("no warning %q in %v", want, seen.Warnings)
 		}

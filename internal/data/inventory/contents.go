@@ -63,7 +63,7 @@ func (f *Folder) Contents(ctx context.Context, folder string, h Hints) (c Conten
 	case len(arrows) > 0 && !c.Images && !slices.ContainsFunc(f.tables, func(name string) bool { return stemOf(name) != "state" }):
 		c.Err = f.arrowError(folder, arrows)
 	case h.Language && len(f.documents) > 0 && len(f.tables)+len(f.archives) == 0 && !f.hasImages:
-		c.Err = fmt.Errorf("has only documents such as %s; to read them as text, select them with a pattern, such as '%s'",
+		c.Err = fmt.Errorf("has no data files, only documents such as %s. To train on their text, select them with a pattern, such as '%s'",
 			f.documents[0], Within(folder, "**/*"+filekind.Extension(f.documents[0])))
 	case c.ImageParts:
 		c.Layout = f.Parts(ctx)
@@ -74,7 +74,8 @@ func (f *Folder) Contents(ctx context.Context, folder string, h Hints) (c Conten
 	default:
 		c.Layout = f.tableSplits(h)
 		if len(c.placeholders) > 0 {
-			c.Err = fmt.Errorf("has %s, whose labels are placeholders; move it away, or use the training files instead of the folder", c.placeholders[0])
+			c.Err = fmt.Errorf("contains %s, which looks like a sample submission whose labels are placeholders. Move it out of the "+
+				"folder, or name the training files instead of the folder", c.placeholders[0])
 		} else if h.Language {
 			c.Err = c.nameFormats(f.tables)
 			c.Unused = append(c.Unused, withShardsJoined(filter(f.documents, func(name string) bool { return !c.reads(name) }))...)
@@ -110,7 +111,7 @@ func (f *Folder) arrowError(folder string, arrows []string) error {
 			break
 		}
 	}
-	return errors.New("has Arrow files, which lockstep cannot read; convert each part to Parquet:\n  " + strings.Join(lines, "\n  "))
+	return errors.New("has Arrow files, which lockstep cannot read; convert them to Parquet:\n  " + strings.Join(lines, "\n  "))
 }
 
 // reads reports whether the named file belongs to any split.

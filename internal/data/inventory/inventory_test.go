@@ -112,7 +112,7 @@ func TestSplitsOfFolders(t *testing.T) {
 		{"test/a.arrow test/state.json train/a.arrow train/state.json", "", language, "||", `load_from_disk("d/test").to_parquet("test.parquet")`},
 		{"bus_delays.csv train_delays.csv test_drives.csv", "", table, "||", "include test_drives.csv"},
 		{"jan.csv blood_test.csv", "", table, "||", "include blood_test.csv"},
-		{"a.csv b.csv sample_submission.csv", "", table, "||", "refused: has sample_submission.csv"},
+		{"a.csv b.csv sample_submission.csv", "", table, "||", "refused: contains sample_submission.csv"},
 		{"train.csv test.csv sample_submission.csv", "", Hints{Column: true, Ordered: true}, "train.csv||", "sample_submission.csv, test.csv"},
 		{"emma.txt night_train.txt", "", language, "*.txt||", ""},
 		{"train.jsonl stats.json", "", language, "train.jsonl||", "left out stats.json"},

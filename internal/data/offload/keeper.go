@@ -52,7 +52,7 @@ func (k *keeper) take(ctx context.Context, p Piece, output []byte) (rest []byte,
 	}
 	if len(p.End) > 0 {
 		if s.missing != int64(len(p.End)) {
-			return nil, "", errors.New("a piece of the shard is missing")
+			return nil, "", errors.New("cannot store a shard of encoded images, because some of its data did not arrive")
 		}
 		if name, err = finish(ctx, s.ShardWriter, p.End); err != nil {
 			return nil, "", err

@@ -35,7 +35,7 @@ const largePool = 4
 // sizeEvery is how often, in batches, the queue asks how many tasks the other machines can run at once.
 const sizeEvery = 8
 
-var errWrong = errors.New("another machine encoded a batch of the data incorrectly")
+var errWrong = errors.New("another machine helped to encode the data, but its result differs from this machine's in a spot check")
 
 // maxMemory limits the memory, in bytes, for the images that are being decoded at once. Queued batches may take another
 // 50% of that.

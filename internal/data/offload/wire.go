@@ -11,7 +11,7 @@ import (
 // Items and results are sent in gob encoding. Their image files or pixels follow as raw attachments, because gob would
 // copy them four times.
 
-var errTruncated = errors.New("the message is truncated")
+var errTruncated = errors.New("received an incomplete message from another process while encoding the data")
 
 // numberBytes is the size of the integer that is appended to each message between a parent and a child process.
 const numberBytes = 8

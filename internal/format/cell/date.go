@@ -15,7 +15,7 @@ var (
 	// ErrNotDate means that a field is not a date. The user must correct the field.
 	ErrNotDate = errors.New("is not a date")
 	// ErrDateOrder means that a date could begin with either the day or the month. The user must specify the order.
-	ErrDateOrder = errors.New("may begin with the day or the month")
+	ErrDateOrder = errors.New("is ambiguous, because it may begin with the day or the month")
 	// ErrOtherOrder means that a date contradicts the known order of day and month. The user must rewrite the date.
 	ErrOtherOrder = errors.New("has day and month in a different order than the training set")
 )

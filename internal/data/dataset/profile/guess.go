@@ -143,7 +143,8 @@ func (c *column) warnGuess(t *Table, out Column) bool {
 		}
 		t.warn(c.name, "the column has lists of objects, whose fields are not read as numbers or categories; %s", advice)
 	case c.mayBeAmounts(out):
-		t.warn(c.name, "values such as %q are read as codes; write them without letters if they are amounts, or else use %s",
+		t.warn(c.name, "values such as %q are read as codes, not as numbers. If they are amounts, write them without letters. If they are "+
+			"codes, confirm that with %s",
 			c.notNumbers.examples[0], remedy.Column(c.name, out.Type))
 	default:
 		return false

@@ -109,7 +109,7 @@ func (p *Profiler) warnHeaderRows(t *Table) (rows int64) {
 		}
 	}
 	if rows > 0 {
-		t.warn(shown.name, "%q is read as a value, but seems to be part of the header; to leave out %s below the column names, use %s",
+		t.warn(shown.name, "%q is read as a value, but seems to be part of the header. To skip %s below the column names, use %s",
 			shown.top[0].text, wording.Plural(int(p.config.Skip+rows), "row"), remedy.Set("data.train.skip", p.config.Skip+rows))
 	}
 	return rows

@@ -39,7 +39,8 @@ func (c *column) warnUnits(t *Table, out Column) {
 		t.warn(c.name, "times such as 3:45 are read as hours and minutes; write 0:03:45 for minutes and seconds")
 	case !inferred || c.name == "" || out.Distinct <= fewValues:
 	case c.target && c.isQuantities(out.Distinct) && !c.check(Number, out.Distinct).Rejected:
-		t.warn(c.name, "its %d values count as classes; use %s to predict a number in %s",
+		t.warn(c.name, "the target's %d different values are treated as classes, although they look like measurements. Use %s to predict a "+
+			"number in %s",
 			out.Distinct, remedy.Column(c.name, "number"), cell.UnitName(c.units().Unit()))
 	case len(names) > 1 && len(names) <= maxMixed && !slices.ContainsFunc(names, isCodeLetter):
 		for i, name := range names {

@@ -170,17 +170,22 @@ func (f *findings) warnings() []core.Warning {
 	const mask = `"weight": 0`
 
 	f.warnOfLength(t)
-	f.outdated.warn(t, "data.rules", fmt.Sprintf("%s, in %s (this is the first), because the job or its model uses an older version of the parsing rules; use %s",
+	f.outdated.warn(t, "data.rules", fmt.Sprintf("%s, in %s (this is the first). The job or its model uses an older version of the parsing "+
+		"rules. To correct this, use %s",
 		f.consequence, wording.Plural(int(f.outdated.count), "record"), useRules(f.neededRules)))
-	warn(f.unapplied, "some loss masks are ignored in %s (this is the first): %s; the loss covers only answers, and each answer fully or not at all, so remove these keys, or mask a whole answer with %s",
+	warn(f.unapplied, "some loss masks are ignored in %s (this is the first): %s. lockstep trains only on answers, and cannot mask a part "+
+		"of one. Remove these keys, or mask a whole answer with %s",
 		wording.Plural(int(f.unapplied.count), "conversation"), strings.Join(f.marks, ", "), mask)
-	warn(f.contradicted, "loss masks contradict each other in %s (this is the first): %s; such an answer is excluded from the loss, so remove the key that is wrong or means something else",
+	warn(f.contradicted, "loss masks contradict each other in %s (this is the first): %s. The model is not trained on these answers. "+
+		"Remove the key that is wrong or is not meant as a mask",
 		wording.Plural(int(f.contradicted.count), "conversation"), strings.Join(f.contradictions, ", "))
-	warn(f.guessed, "a string that contains a list of messages is read as a conversation, although its completion is plain text, in %s (this is the first); "+
-		"to confirm that, write the completion as a list of messages too; if the model should read the string itself, put an instruction before it, or use %s",
+	warn(f.guessed, "a string that contains a list of messages is read as a conversation in %s (this is the first), although the "+
+		"completion is plain text. If it is a conversation, write the completion as a list of messages too. If the model should read "+
+		"it as plain text, put an instruction before it, or use %s",
 		wording.Plural(int(f.guessed.count), "prompt"), remedy.Set("data.rules", int(rules.Default)))
-	warn(f.quoted, "a serialized conversation is read as a single message, including its keys and brackets, in %s (this is the first); "+
-		"if the model should read that, put an instruction before it; otherwise give the list as valid JSON, not as a string",
+	warn(f.quoted, "a serialized conversation is read as a single message in %s (this is the first), so the model sees its keys and "+
+		"brackets. Write the messages as a JSON list, not as a string. If the model should read the string itself, put an "+
+		"instruction before it",
 		wording.Plural(int(f.quoted.count), "prompt"))
 	warn(f.hiding, `"text" differs from the record's conversation in %s (this is the first), so the model is trained on the text alone, without chat template or answer mask; `+
 		`to train on the conversation, remove "text", or move it into the prompt if it belongs there; to train on the text, remove the conversation`,
@@ -193,7 +198,8 @@ func (f *findings) warnings() []core.Warning {
 	warn(f.serialized, `the model is trained on a serialized conversation, including its keys and brackets, in %s (this is the first); unless the model should write that, give the list as valid JSON under the key "messages"`,
 		wording.Plural(int(f.serialized.count), "text"))
 	if 2*f.echoes.count > f.answers {
-		warn(f.echoes, "%d of %s longer copies of the prompt (this is the first), so the model learns to repeat it; remove the prompt from the answers",
+		warn(f.echoes, "%d of %s the prompt followed by more text (this is the first), so the model learns to repeat the prompt. Remove "+
+			"the prompt from the answers",
 			f.echoes.count, answersAre(f.answers, f.echoes.count))
 	}
 	return t.Warnings

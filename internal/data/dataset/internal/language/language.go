@@ -105,7 +105,8 @@ func Format() core.Format {
 func (o *Language) encoder(m *shard.Manifest) (c exampleEncoder, err error) {
 	t := m.Fit.TokenizerOf(LanguageInput)
 	if t == nil || t.Loaded == nil {
-		return c, &core.Error{Path: "data.format", Msg: "the format language requires a pretrained language model, as in " + remedy.Set("model", "hf://distilbert/distilgpt2") + "; to train a model from scratch, use " + remedy.Set("data.format", "text")}
+		return c, &core.Error{Path: "data.format", Msg: `data of format "language" needs a pretrained language model. Choose one, as in ` +
+			remedy.Set("model", "hf://distilbert/distilgpt2") + ". To train a model from scratch, use " + remedy.Set("data.format", "text")}
 	}
 	c.Tokenizer, c.Length = t.Loaded, t.Length
 	if c.Tokenizer.Special().EOS < 0 {

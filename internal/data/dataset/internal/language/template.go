@@ -77,7 +77,8 @@ func (o *Language) Chat(t *tokenizer.Tokenizer) (chat *tokenizer.Chat, err error
 	var defaults strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(o.TemplateArguments)) {
 		if chat == nil || !strings.Contains(chat.Source(), name) {
-			return nil, &core.Error{Path: "data.template_arguments." + name, Msg: "the job has no chat template that uses this variable; remove it"}
+			return nil, &core.Error{Path: "data.template_arguments." + name, Msg: "this argument has no effect, because no chat template " +
+				"of the job uses it; remove it from data.template_arguments"}
 		}
 		fmt.Fprintf(&defaults, "{%%- if %s is not defined %%}{%%- set %[1]s = %#v %%}{%%- endif %%}\n", name, o.TemplateArguments[name])
 	}

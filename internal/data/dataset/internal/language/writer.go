@@ -273,12 +273,16 @@ func (w *sequenceWriter) warn(t *core.Table, o occurrences, kind, field, message
 }
 
 func (w *sequenceWriter) warnOfFormatted(t *core.Table) {
-	w.warn(t, w.unmasked, "unmasked", w.split.Path, wording.Plural(int(w.unmasked.count), "text")+" already formatted with the model's chat template (this is the first): such texts have no answer masks, "+
-		`so their prompts count in the loss too, and their answers are not scored; to train on the answers alone, write them as "messages"`)
-	w.warn(t, w.mismatched, "mismatched", w.split.Path, fmt.Sprintf("%s with markup that differs from the model's chat template (this is the first), so the model may answer poorly: the template writes %q; "+
-		`format the chats exactly like that, write them as "messages", or set data.template to the template that wrote them`, wording.Plural(int(w.mismatched.count), "formatted chat"), w.markup.Example()))
-	w.warn(t, w.closed, "closed", "data.template_arguments", wording.Plural(int(w.closed.count), "formatted chat")+
-		" with reasoning (this is the first), but the model's prompts will close the thinking block; to let it reason, use "+remedy.Set("data.enable_thinking", true))
+	w.warn(t, w.unmasked, "unmasked", w.split.Path, "the model's chat template is already applied to "+
+		wording.Plural(int(w.unmasked.count), "text")+" (this is the first). The model is therefore trained on the prompts too, "+
+		`and the answers are not scored. To train on the answers alone, write the conversations as "messages"`)
+	w.warn(t, w.mismatched, "mismatched", w.split.Path, fmt.Sprintf("the markup of %s (this is the first) differs from "+
+		"the model's chat template, so the model may answer poorly. The template writes %q. Format the chats exactly like that, "+
+		`write them as "messages", or set data.template to the template that they were formatted with`,
+		wording.Plural(int(w.mismatched.count), "formatted chat"), w.markup.Example()))
+	w.warn(t, w.closed, "closed", "data.template_arguments", "the data has reasoning in "+
+		wording.Plural(int(w.closed.count), "formatted chat")+" (this is the first), but thinking is turned off, "+
+		"so the trained model will answer without reasoning. To turn it on, use "+remedy.Set("data.enable_thinking", true))
 }
 
 // report adds warnings to the table about examples that were truncated, skipped or only partly read. It also stores
@@ -287,10 +291,11 @@ func (w *sequenceWriter) warnOfFormatted(t *core.Table) {
 func (w *sequenceWriter) report(t *core.Table) error {
 	s := w.split
 	conversations := func(o occurrences) string { return wording.Plural(int(o.count), "conversation") }
-	w.warn(t, w.unanswered, "unanswered", s.Path, conversations(w.unanswered)+" skipped: there is no answer to learn (this is the first); add one, or remove the conversation")
+	w.warn(t, w.unanswered, "unanswered", s.Path, "skipped "+conversations(w.unanswered)+
+		" with no answer to learn (this is the first); add an answer, or remove the conversation")
 	w.warnOfFormatted(t)
-	w.warn(t, w.unreasoned, "unreasoned", "data.template_arguments", "the reasoning of "+conversations(w.unreasoned)+
-		" is not trained, because the prompt closes the thinking block (this is the first); to train it, use "+remedy.Set("data.enable_thinking", true))
+	w.warn(t, w.unreasoned, "unreasoned", "data.template_arguments", "the model is not trained on the reasoning in "+conversations(w.unreasoned)+
+		" (this is the first), because thinking is turned off. To turn it on, use "+remedy.Set("data.enable_thinking", true))
 	t.Warnings = append(t.Warnings, core.NewNotes(w.table)...)
 	unit := "line"
 	if w.unread.first.numbered {

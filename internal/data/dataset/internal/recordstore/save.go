@@ -90,8 +90,8 @@ func (t *Table) compare(m *shard.Manifest, n int, sum string) error {
 		records = "records from all parts of the data"
 	}
 	return &datafile.Error{File: t.Columns[0].Name, Msg: fmt.Sprintf(
-		"shard %d (%s) differs from what was submitted: its sha256 is %.12s… instead of %.12s…; "+
-			"restore the file or submit the job again. This can also happen if lockstep was upgraded and now reads the file differently",
+		"the data differs from what was submitted with the job: shard %d (%s) has the sha256 %.12s… instead of %.12s…. Restore the file or "+
+			"submit the job again. This can also happen if lockstep was upgraded and now reads the file differently",
 		n, records, sum, s.SHA256)}
 }
 

@@ -54,7 +54,8 @@ func (p *Column) Record(scratch []byte, i int64) ([]byte, error) {
 	}
 	begin, end := p.span(b)
 	if end-begin > int64(len(scratch)) && p.values.File != nil {
-		return nil, &datafile.Error{File: p.Name, Record: i, HasRecord: true, Msg: "the record is longer than any that was submitted with the job; restore the file or submit the job again"}
+		return nil, &datafile.Error{File: p.Name, Record: i, HasRecord: true, Msg: "the file has changed since the job was submitted: this " +
+			"record is longer than any that it had then; restore the file or submit the job again"}
 	}
 	return p.values.View(scratch, begin, end-begin)
 }

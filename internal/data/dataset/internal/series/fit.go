@@ -19,7 +19,8 @@ import (
 
 func (o *Series) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
 	if len(o.Known)+len(o.Calendar) > 0 && o.Window < o.steps() {
-		return nil, &core.Error{Path: "data.window", Msg: fmt.Sprintf("the window has %d rows, but with known columns or calendar features it needs one row for each of the %d forecast steps; set it to at least %[2]d", o.Window, o.steps())}
+		return nil, &core.Error{Path: "data.window", Msg: fmt.Sprintf("a window of %d rows is too short to forecast %d steps with "+
+			"data.known or data.calendar; set data.window to at least %[2]d", o.Window, o.steps())}
 	}
 	table := Table(o, false)
 	s, written, err := o.resampled(ctx, e, s, nil)
@@ -152,7 +153,8 @@ func ContinueScaling(o *Series, m, old *shard.Manifest) error {
 		return nil
 	}
 	if cmp.Or(o.Scaling, core.ScalingAuto) != core.ScalingAuto {
-		return &core.Error{Path: "data.scaling", Msg: fmt.Sprintf("the job asks for %s scaling, but the start weights were trained with a different scaling; remove data.scaling", o.Scaling)}
+		return &core.Error{Path: "data.scaling", Msg: fmt.Sprintf("the job asks for %s scaling, but the model that it starts from was "+
+			"trained with a different scaling; remove data.scaling", o.Scaling)}
 	}
 	f.WindowScaling, f.Deviations = was, nil
 	if was && len(old.Fit.Target) == len(m.Fit.Target) {

@@ -141,7 +141,8 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 			gap = fmt.Sprintf("the first of %d gaps", t.Gaps)
 		}
 		out = append(out, core.About(s.Seen, core.Topic{Kind: "gaps", Amount: wording.Plural(int(t.Gaps), "gap")},
-			warn(t.Gap, "this row comes after %s in time; fill in the missing rows if you can. Otherwise data.missing (%s) determines how they are handled", gap, o.Missing)))
+			warn(t.Gap, "this row follows %s in the time series. Add the missing rows if you can. Otherwise they are handled as "+
+				"data.missing (%s) specifies", gap, o.Missing)))
 	}
 	if len(o.Time) > 0 {
 		return out
@@ -167,7 +168,9 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 		}
 		t.Sort(o.timeOptions(nil), nil)
 		if t.Back != nil || t.Gaps+len(t.Same) > 0 {
-			return append(out, warn(nil, "column %q shows gaps or steps back in time, but rows are taken as evenly spaced; use %s, and data.by if there are several series",
+			return append(out, warn(nil, "column %q looks like a time column with gaps, repeated times or rows out of order, but the job "+
+				"treats the rows as evenly spaced. To order them by this column, use %s. If the file holds several series, also set "+
+				"data.by",
 				name, remedy.Set("data.time", name)))
 		}
 	}

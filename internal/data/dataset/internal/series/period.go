@@ -198,7 +198,8 @@ func (w *windows) checkSpacing(order *timeaxis.Order) error {
 	period := timeaxis.Period(w.opts.Period)
 	for i := 1; i < len(order.Points) && period != ""; i++ {
 		if period.Index(order.Points[i].Instant().Local()) != period.Index(order.Points[i-1].Instant().Local())+1 {
-			return fmt.Errorf("row %d is not the %s after the row before it; give one row per %[2]s, or pass the rows as a table, which is combined as in training", i+1, period)
+			return fmt.Errorf("row %d is not exactly one %s after the previous row. Give one row per %[2]s, or pass the rows as a table, "+
+				"which lockstep resamples as it did in training", i+1, period)
 		}
 	}
 	if problem := order.OtherFrequency(); problem != "" {

@@ -47,7 +47,8 @@ func (w *windows) addValues(record any) error {
 		return fmt.Errorf("the record must be a window of %s, each a map from column names to values, but it is %s", wording.Plural(o.Window, "row"), wording.Kind(record))
 	}
 	if history < o.Window || history > o.Window && !o.ForecastsFuture() {
-		return fmt.Errorf("the model reads a window of %s, but the record has %s of history", wording.Plural(o.Window, "row"), wording.Plural(history, "row"))
+		return fmt.Errorf("the model needs %s of history, but the record has %s",
+			wording.Plural(o.Window, "row"), wording.Plural(history, "row"))
 	}
 	times, err := w.timesOf(rows[:history])
 	if err != nil {

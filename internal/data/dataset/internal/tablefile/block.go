@@ -38,7 +38,7 @@ const (
 const packed = "0\x00"
 
 // errDamaged is returned if a block in the parse cache was corrupted after its checksum had been verified.
-var errDamaged = errors.New("its parsed copy in the cache was damaged while it was read; try again")
+var errDamaged = errors.New("the cached copy of this file was damaged while lockstep was reading it; try again")
 
 // textRow describes a row that has been split into fields, but whose numbers have not been parsed yet.
 type textRow struct {

@@ -55,7 +55,8 @@ func splitGroups(ctx context.Context, e datafile.Dir, s File, o *Options, wanted
 	chosen, ok := p.ChooseGroups(slices.Sorted(maps.Keys(all)))
 	if !ok {
 		return nil, &datafile.Error{Path: field, File: s.Name, Msg: fmt.Sprintf(
-			"column %q has only %s, so no rows are left for training; group by a column with more distinct values, or lower the fraction", p.Group, wording.Plural(len(all), "value"))}
+			"cannot split the rows by column %q: it has only %s, so no rows would be left for training. Group by a column with more "+
+				"distinct values, or lower the fraction", p.Group, wording.Plural(len(all), "value"))}
 	}
 	g := &groups{at: at, values: make(map[string]bool, len(chosen))}
 	for _, value := range chosen {

@@ -28,7 +28,8 @@ func (f *file) jsonError(err error) error {
 		return err
 	}
 	if errors.Is(err, textfile.ErrTooWide) {
-		err = fmt.Errorf("%w. If the keys are data, such as ids, write them as values, in a list of records or JSON Lines; to lift the limit, use %s",
+		err = fmt.Errorf("%w. If the keys are ids or other data, store them as values instead, in a list of records or in JSON Lines. To "+
+			"remove the limit, use %s",
 			err, remedy.Set("data.rules", int(rules.Default)))
 	}
 	return f.fileError(err)

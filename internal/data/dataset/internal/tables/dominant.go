@@ -45,6 +45,7 @@ func (w *warner) warnDominant(col *csvColumn, trained bool) {
 	default:
 		return
 	}
-	w.warn("columns."+col.Name, "the single value %s makes up %.0f %% of the variance, so %s; remove its row if it is a sum or a mistake",
+	w.warn("columns."+col.Name, "the outlier %s makes up %.0f %% of the column's variance, so %s. If it is a total or a mistake, remove "+
+		"its row",
 		plainNumber(v), math.Floor(100*min(own/col.M2, 1)), effect)
 }

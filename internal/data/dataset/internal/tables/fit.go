@@ -185,7 +185,8 @@ func orderClasses(o *CSV, targets []shard.Column) error {
 		return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("a positive class is set, but the target %q is a number; to classify, use %s",
 			t.Name, remedy.Column(t.Name, "category"))}
 	}
-	return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("%q must be one of exactly two classes, but the target %q has the classes %s", o.Positive, t.Name, strings.Join(t.Categories, ", "))}
+	return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("cannot use %q as the positive class: the target must have exactly two "+
+		"classes, and this must be one of them. The target %q has the classes %s", o.Positive, t.Name, strings.Join(t.Categories, ", "))}
 }
 
 // setTargets stores the fitted target columns in m, along with their kinds and shapes.

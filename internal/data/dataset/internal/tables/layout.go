@@ -64,7 +64,8 @@ func checkUnnamed(columns []shard.Column) error {
 	if images == 0 && (tokens == len(columns) || mixedTypes(columns) == "") {
 		return nil
 	}
-	return &core.Error{Path: "data.columns", Msg: fmt.Sprintf("%s cannot be read as one input; use %s, and select each input in a layer with the field from",
+	return &core.Error{Path: "data.columns", Msg: fmt.Sprintf("the table has %s, which a single unnamed input cannot hold. Name the inputs "+
+		"with %s, and set each input's name in the `from` field of the layer that reads it",
 		cmp.Or(mixedTypes(columns), "an image column"), remedy.Set("data.inputs", inputs))}
 }
 
@@ -89,7 +90,8 @@ func tableFeatures(o *CSV, fit shard.Fit) ([]shard.Feature, error) {
 		}
 		columns := slices.DeleteFunc(slices.Clone(fit.Columns), func(c shard.Column) bool { return InputOfColumn(o, c.Name) != name })
 		if len(columns) == 0 && name != "" && name == o.OtherColumns {
-			return nil, &core.Error{Path: "data.other_columns", Msg: "no columns are left for this input, because the job lists all of them elsewhere; remove data.other_columns"}
+			return nil, &core.Error{Path: "data.other_columns", Msg: "data.other_columns has no columns to read, because the job already " +
+				"lists every column elsewhere; remove data.other_columns"}
 		}
 		if mix := mixedTypes(columns); mix != "" && name != "" {
 			return nil, &core.Error{Path: "data.inputs." + name, Msg: fmt.Sprintf("this input has %s, which cannot be combined; split it into several inputs", mix)}

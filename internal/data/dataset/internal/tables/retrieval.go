@@ -231,11 +231,13 @@ func hasPlainItems(list string) bool {
 
 func (w *warner) warnLists() {
 	for _, name := range w.listColumns {
-		w.warn("columns."+name, "column %q has lists among its texts, and each is read as one text, with its brackets and quotes; write one text per field", name)
+		w.warn("columns."+name, "some fields of column %q hold a list instead of a text. Each list is read as one text, with its brackets "+
+			"and quotes. Write one text per field", name)
 	}
 	for _, col := range w.Inputs {
 		if used := append(slices.Clip(col.Shape), 1)[0]; w.training && col.longest > used {
-			w.warn("columns."+col.Name, "column %q has up to %d negatives in a row, of which the first %d are used; set data.max_negatives to use more", col.Name, col.longest, used)
+			w.warn("columns."+col.Name, "column %q has up to %d negative examples per row, but only the first %d are used; raise "+
+				"data.max_negatives to use more", col.Name, col.longest, used)
 		}
 	}
 }

@@ -91,7 +91,8 @@ func (s csvSource) checkNames(rows *tablefile.Rows) error {
 	}
 	// The user may have meant a single column whose name contains commas.
 	if whole := strings.Join(o.Targets, ","); len(errs) > 0 && whole != "" && slices.Contains(rows.Names, whole) {
-		return &core.Error{Path: "data.target", Msg: fmt.Sprintf("the target is read as a comma-separated list of columns; to predict the single column %q, use %s",
+		return &core.Error{Path: "data.target", Msg: fmt.Sprintf("the name of the target contains a comma, so it was read as a list of "+
+			"columns. To predict the single column %q, use %s",
 			whole, remedy.Set("data.target", whole))}
 	}
 	for _, name := range inputColumns(o) {

@@ -215,7 +215,8 @@ func (w *warner) warnClassNumbers(col *csvColumn) {
 func (w *warner) warnUnlisted() {
 	for _, name := range w.Rows.Names {
 		if w.Opts.Target == "" && ColumnType(w.Opts, name) == core.ColIgnore && w.Opts.Columns[name] != core.ColIgnore && name != "" && !idName.MatchString(name) {
-			w.warn("columns."+name, "column %q is not used, so every row counts as a matching pair; if it is a label, use %s, or remove the rows that do not match and use %s",
+			w.warn("columns."+name, "column %q is not used, and every row is trained on as a matching pair. If the column tells which rows "+
+				"match, use %s. Alternatively, remove the rows that do not match and use %s",
 				name, remedy.Set("data.target", name), remedy.Column(name, "ignore"))
 		}
 	}
@@ -243,8 +244,8 @@ func (w *warner) warnInput(col *csvColumn) {
 	switch {
 	case w.Opts.isSeries && col.Name == w.Opts.Target:
 	case isSplitColumn(col):
-		w.warn(field, "the column seems to assign each row to a split, but it is used as an input, and all rows are trained on; "+
-			"to hold rows out, give them the value test and use %s; otherwise use %s",
+		w.warn(field, "the column seems to mark rows as training or test data, but the job uses it as an input and trains on all rows. To "+
+			"hold out the rows with the value \"test\", use %s. To ignore the column, use %s",
 			remedy.Set("data.test", map[string]string{"column": col.Name}), remedy.Column(col.Name, "ignore"))
 	case col.Present == 0 && (number || col.Type == core.ColDate):
 		w.warnOf(finding.Empty, field, "the column has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",

@@ -251,11 +251,13 @@ func (t *sentenceStats) warnings(s core.Split, c *sentenceEncoder) (all []core.W
 	warn := func(field string, what core.Skipped, noun, message string) {
 		if what.Count > 0 {
 			amount := wording.Plural(int(what.Count), noun)
-			all = append(all, core.About(s.Seen, core.Topic{Kind: noun, Amount: amount}, core.Warning{Field: field, File: s.Files.Path, Line: what.Line, Message: amount + " " + message}))
+			all = append(all, core.About(s.Seen, core.Topic{Kind: noun, Amount: amount}, core.Warning{Field: field, File: s.Files.Path, Line: what.Line, Message: "found " + amount + " " + message}))
 		}
 	}
-	warn("data.length", t.long, "sentence", fmt.Sprintf("of more than %d tokens (this is the first): such sentences are split into overlapping windows, each of which is a record", c.tokenizer.Length))
-	warn(s.Path, t.tokenless, "word", "without a token, such as an invisible character (the first is in this sentence): such words are left out of the loss and the metrics")
+	warn("data.length", t.long, "sentence", fmt.Sprintf("of more than %d tokens (this is the first). Such sentences are split into "+
+		"overlapping windows, and each window counts as one record", c.tokenizer.Length))
+	warn(s.Path, t.tokenless, "word", "for which the tokenizer produces no token, such as an invisible character (the first is in this "+
+		"sentence). Such words are left out of the loss and the metrics")
 	if !slices.ContainsFunc(c.names, func(name string) bool { _, err := strconv.Atoi(name); return err != nil }) {
 		all = append(all, core.Warning{Field: "data.tags", Message: "the tags are numbers without names, so entities cannot be found; list their names in order in data.tags, as in [O, B-PER, I-PER]"})
 	}

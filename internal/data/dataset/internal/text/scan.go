@@ -50,8 +50,9 @@ func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t cor
 	counts := make([]int64, len(files))
 	for i, file := range files {
 		if file.Name != s.Files.Path && filekind.Holds(file.Name, filekind.Records|filekind.Delimited) && !filekind.Holds(s.Files.Path, filekind.Records|filekind.Delimited) {
-			return &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("the data is read as plain text, but %s holds structured records; "+
-				"select the files with a pattern that ends in their extension, such as *%s", file.Name, filekind.Extension(file.Name))}
+			return &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("cannot read %s as plain text, because it holds "+
+				"structured records. Select the files with a pattern that ends in their extension, such as *%s",
+				file.Name, filekind.Extension(file.Name))}
 		}
 		if counts[i], err = texts.count(ctx, file.Name, needed-n); err != nil {
 			return err

@@ -153,8 +153,13 @@ type Coder struct{ vocabulary *encoder.Vocabulary }
 // tokenized with the options o.
 func (o *Text) Coder(m *shard.Manifest) (*Coder, error) {
 	t, words := core.TokensWithDefaults(o.Tokens, "char", 128), m.Fit.Vocabulary
-	if !slices.Equal(m.Input.Shape, []int{t.Length}) || m.Input.Tokens != len(words) || len(words) <= FirstText {
-		return nil, fmt.Errorf("the model does not match the job: its input has the shape %v and %d token IDs, of which %d are in its vocabulary, and the job has %d tokens per record", m.Input.Shape, m.Input.Tokens, len(words), t.Length)
+	if !slices.Equal(m.Input.Shape, []int{t.Length}) {
+		return nil, fmt.Errorf("the model does not match the job: its input has the shape %v, but the job has %d tokens per record; "+
+			"use the job that trained it", m.Input.Shape, t.Length)
+	}
+	if m.Input.Tokens != len(words) || len(words) <= FirstText {
+		return nil, fmt.Errorf("the model has no usable vocabulary: it lists %d tokens for %d token IDs; "+
+			"the model is damaged, or was not trained on data of format text", len(words), m.Input.Tokens)
 	}
 	return &Coder{core.VocabularyOf(t, m.Fit)}, nil
 }

@@ -313,7 +313,9 @@ func (r *resampler) countZeros(src *datafile.File) error {
 	}
 	if zeros > min(minZeros+float64(zerosPerRow*others), maxZeros) {
 		return &datafile.Error{Path: "data.period", File: src.Name, Msg: fmt.Sprintf(
-			"%.0f %ss from %s to %s have no row, and only %.0f have one; check these times, or train with a longer period or fewer series", zeros, r.Period, r.label(r.first), r.label(r.last), others)}
+			"the time series is almost empty: %.0f %ss from %s to %s have no row, and only %.0f have one. Check that the first and last "+
+				"times are correct, or train with a longer period or fewer series",
+			zeros, r.Period, r.label(r.first), r.label(r.last), others)}
 	}
 	if zeros > 0 && r.Unconfirmed {
 		r.note("%.0f of %.0f %ss have no row and count as 0; confirm that with %s, or use %s if their values are unknown",
