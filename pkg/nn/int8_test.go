@@ -104,7 +104,7 @@ func TestInt8ChoosesFrozenProducts(t *testing.T) {
 	if _, err := NewTrainer(newEngine(t), all, 8, 2); err == nil {
 		t.Error("quantized weights can be trained")
 	}
-	for want, first := range map[string][]any{"trains all": l("dense", "units", 64), "at least 64": l("dense", "units", 8, "lr_factor", 0.0)} {
+	for want, first := range map[string][]any{"only to frozen weights": l("dense", "units", 64), "at least 64": l("dense", "units", 8, "lr_factor", 0.0)} {
 		spec := classSpec(1, layers(first, l("dense", "units", 3)))
 		spec.Int8 = true
 		if _, err := NewPlan(spec, classInput(3, 64)); err == nil || !strings.Contains(err.Error(), want) {

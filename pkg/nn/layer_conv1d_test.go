@@ -60,7 +60,7 @@ func TestRandomConvolutionsOfVariableLengths(t *testing.T) {
 
 func TestSequencesOfOtherLengthsDoNotCombine(t *testing.T) {
 	model := layers(l("embedding", "dim", 4, "name", "x"), l("conv1d", "filters", 4, "name", "y"), l("add", "from", from("x", "y")), l("sequence_pool"))
-	if _, err := NewPlan(classSpec(1, model), named(paddedInput(9), true)); err == nil || !strings.Contains(err.Error(), "whose lengths conv1d has changed") {
+	if _, err := NewPlan(classSpec(1, model), named(paddedInput(9), true)); err == nil || !strings.Contains(err.Error(), "needs sequences of equal length") {
 		t.Errorf("error %v", err)
 	}
 }

@@ -162,7 +162,7 @@ func TestComputedIdsAreChecked(t *testing.T) {
 		b.Inputs[0].F32 = []float32{0, 1, 2, id}
 		_, predicted := tr.Executor().Predict(b, 2)
 		for _, err := range []error{predicted, tr.Gradient(b, nil)} {
-			if (err == nil) != (id == 2) || err != nil && !strings.Contains(err.Error(), "model[0].embedding: the input has the number") {
+			if (err == nil) != (id == 2) || err != nil && !strings.Contains(err.Error(), "model[0].embedding: the input has the id") {
 				t.Errorf("id %v: error %v", id, err)
 			}
 		}
@@ -183,9 +183,9 @@ func TestMistakesWithAxesAndIds(t *testing.T) {
 		"cannot change an axis of length 3 to 6":    {numbers, l("expand", "shape", []any{2, 6})},
 		"limit of 1073741824 numbers":               {classInput(5, 1, 1), l("expand", "shape", []any{1 << 30, 2})},
 		"set the layer's field tokens":              {numbers, l("embedding", "dim", 2)},
-		"which can represent at most 16777216":      {numbers, l("embedding", "dim", 2, "tokens", 1<<25)},
+		"the limit is 16777216":                     {numbers, l("embedding", "dim", 2, "tokens", 1<<25)},
 		"to_numbers can represent at most 16777216": {tokens, l("to_numbers")},
-		"the model outputs token ids":               {tokens, l("flatten")},
+		"output is token ids":                       {tokens, l("flatten")},
 		"permute works on numbers":                  {tokens, l("permute", "order", 0)},
 	} {
 		if _, err := NewPlan(classSpec(1, layers(c.layer)), c.in); err == nil || !strings.Contains(err.Error(), want) {

@@ -80,7 +80,7 @@ func TestMasksAndRawLossesDoNotAllocate(t *testing.T) {
 func TestMistakesInMasks(t *testing.T) {
 	short := l("slice", "end", 2, "name", "short")
 	for want, model := range map[string][][]any{
-		"needs from: [queries, keys, values, mask]":                                    {l("dot_product_attention", "mask", true)},
+		"from: [queries, keys, values, mask]":                                          {l("dot_product_attention", "mask", true)},
 		"the mask has shape (4, 6), but this layer needs (2 heads, 4 queries, 4 keys)": {l("dot_product_attention", "mask", true, "heads", 2, "from", from("input", "input"))},
 		"the mask has shape (3, 2, 4)":                                                 {l("reshape", "shape", []any{3, 2, 4}, "name", "m"), l("dot_product_attention", "mask", true, "from", from("input", "m"))},
 		"4 queries and 2 keys":                                                         {short, l("dot_product_attention", "causal", true, "from", from("input", "short", "short"))},
@@ -93,7 +93,7 @@ func TestMistakesInMasks(t *testing.T) {
 	}
 	several := Input{Features: []Feature{{Name: "ids", Value: Value{Shape: []int{4}, Tokens: 5}}, {Name: "x", Value: Value{Shape: []int{4, 2}}}}, Targets: classInput(3, 1).Targets}
 	padded := layers(l("embedding", "dim", 2, "from", from("ids"), "name", "e"), l("add", "from", from("e", "x")), l("gru", "units", 3, "padding", 0, "output", "last"))
-	if _, err := NewPlan(classSpec(1, padded), several); err == nil || !strings.Contains(err.Error(), "works only if tokens are the network's only input") {
+	if _, err := NewPlan(classSpec(1, padded), several); err == nil || !strings.Contains(err.Error(), "needs tokens as the only input") {
 		t.Errorf("padding with several inputs: %v", err)
 	}
 	text := layers(l("embedding", "dim", 3, "name", "x"), l("dot_product_attention", "mask", true, "from", from("x", "x")), l("sequence_pool"))

@@ -159,7 +159,7 @@ func TestPaddingThatCountsIsReported(t *testing.T) {
 		"model[2].dot: dot along the positions":                                              {l("transpose", "name", "x"), l("dot", "from", []string{"x", "x"}), l("flatten")},
 		"model[2].matmul: matmul along the positions":                                        {l("transpose", "name", "x"), l("matmul", "from", []string{"x", "x"}, "transposed", true), l("flatten")},
 		"model[3].matmul: matmul along the positions":                                        {l("relu", "name", "x"), l("matmul", "from", []string{"x", "x"}, "transposed", true, "name", "scores"), l("matmul", "from", []string{"scores", "x"}), l("sequence_pool")},
-		"slice takes fixed positions":                                                        {l("lstm", "units", 2), l("slice", "start", 6), l("flatten")},
+		"slice selects fixed positions":                                                      {l("lstm", "units", 2), l("slice", "start", 6), l("flatten")},
 		"global_avg_pool cannot exclude the padding of texts, because an earlier group_norm": {l("transpose"), l("group_norm", "groups", 2), l("relu"), l("global_avg_pool")},
 		"global_max_pool cannot exclude the padding":                                         {l("reshape", "shape", []any{1, 7, 4}), l("conv2d", "filters", 2), l("global_max_pool")},
 		"sequence_pool cannot exclude the padding":                                           {l("transpose"), l("dense", "units", 7), l("transpose"), l("sequence_pool")},

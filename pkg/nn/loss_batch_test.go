@@ -103,7 +103,7 @@ func TestBatchThatTheLossCannotCompute(t *testing.T) {
 		t.Errorf("only a short batch: %v", err)
 	}
 	full.Weights = slices.Repeat([]float32{2}, 7)
-	for want, b := range map[string]*Batch{"defined only for batches of [7]": short, "has the weight 2": full, "a lane has 4 rows": makeBatch(in, 0, 4, 2, 1)} {
+	for want, b := range map[string]*Batch{"batch sizes [7]": short, "has the weight 2": full, "a lane has 4 rows": makeBatch(in, 0, 4, 2, 1)} {
 		if err := tr.Gradient(b, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
@@ -113,15 +113,15 @@ func TestBatchThatTheLossCannotCompute(t *testing.T) {
 func TestMistakesInBatchLosses(t *testing.T) {
 	only := func(layer []any) func(*Spec) { return func(s *Spec) { *s = batchSpec(batchEntry(7, layer)) } }
 	for want, change := range map[string]func(s *Spec){
-		"remove local_steps":                         func(s *Spec) { s.LocalSteps = new(makeNode("local_steps", "steps", 2)) },
-		"remove workers.records":                     func(s *Spec) { s.InTurns = true },
-		"remove divisor and reduction":               func(s *Spec) { s.Loss.Fields["reduction"] = "sum" },
-		"apply only to a custom loss with like: raw": func(s *Spec) { s.Loss.Fields["like"] = "mse" },
-		"has two entries for 7 records":              func(s *Spec) { *s = batchSpec(pairsOf(7), pairsOf(7)) },
-		"outputs the shape (7, 1)":                   only(l("reduce")),
-		`layer named "target"`:                       only(l("reduce", "from", from("target"))),
-		"`runs` has 2 entries":                       only(l("values", "of", []any{1}, "runs", []any{1, 2})),
-		"add up to more than 1677":                   only(l("values", "of", []any{1}, "runs", []any{1 << 25})),
+		"remove local_steps":                     func(s *Spec) { s.LocalSteps = new(makeNode("local_steps", "steps", 2)) },
+		"remove workers.records":                 func(s *Spec) { s.InTurns = true },
+		"remove `divisor` and `reduction`":       func(s *Spec) { s.Loss.Fields["reduction"] = "sum" },
+		"only to a custom loss with `like: raw`": func(s *Spec) { s.Loss.Fields["like"] = "mse" },
+		"two entries with records: 7":            func(s *Spec) { *s = batchSpec(pairsOf(7), pairsOf(7)) },
+		"output the shape (7, 1)":                only(l("reduce")),
+		`layer named "target"`:                   only(l("reduce", "from", from("target"))),
+		"`runs` has 2 entries":                   only(l("values", "of", []any{1}, "runs", []any{1, 2})),
+		"add up to more than 1677":               only(l("values", "of", []any{1}, "runs", []any{1 << 25})),
 	} {
 		spec := batchSpec(rootOfMean())
 		change(&spec)

@@ -199,7 +199,7 @@ func TestMistakesWithContrastive(t *testing.T) {
 		"remove workers.records":       func(s *Spec, _ *Input) { s.InTurns = true },
 		"raise global_batch":           func(s *Spec, _ *Input) { s.GlobalBatch = 1 },
 		"out of query, answer":         func(_ *Spec, in *Input) { *in = textInputs("query", "answer") },
-		"must be two different inputs": func(s *Spec, _ *Input) { s.Loss.Fields["positive"] = "anchor" },
+		"choose two different inputs":  func(s *Spec, _ *Input) { s.Loss.Fields["positive"] = "anchor" },
 		"differs from anchor":          func(_ *Spec, in *Input) { in.Features[1].Tokens = 5 },
 		"reads only anchor":            func(s *Spec, _ *Input) { s.Model[0].From = from("positive") },
 		"cannot be shared":             func(s *Spec, _ *Input) { s.Model[2] = makeNode("batch_norm") },

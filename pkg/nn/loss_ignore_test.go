@@ -76,7 +76,7 @@ func TestMistakesWithMissingClasses(t *testing.T) {
 	_, mixed := NewPlan(spec, inputOf(Value{Shape: []int{5}, Tokens: 7}, Target{Kind: TargetClass, Classes: 7, Shape: []int{5}, Incomplete: true, Mixed: true}))
 	spec.Model, spec.Loss, spec.Metrics = layers(l("embedding", "dim", 4), l("dense")), makeNode("ctc"), nil
 	_, whole := NewPlan(spec, in)
-	for want, err := range map[string]error{"too few targets or weights": short, "remove mixup": mixed, "ctc does not compute a separate term for each element": whole} {
+	for want, err := range map[string]error{"too few targets or weights": short, "remove mixup": mixed, "ctc does not support data.ignore": whole} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

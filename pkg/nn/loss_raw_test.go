@@ -77,12 +77,12 @@ func TestNegativeDivisorFailsTheStep(t *testing.T) {
 func TestMistakesInRawLosses(t *testing.T) {
 	changed := func(s Spec, change func(*Spec)) Spec { change(&s); return s }
 	for want, spec := range map[string]Spec{
-		"outputs the shape (2, 3), but a custom loss with like: raw needs one number": rawSpec(allErrors()[:2]),
-		`no layer named "cuont"`: rawSpec(positiveErrors(), "divisor", "cuont"),
+		"shape (2, 3), but a custom loss":                                rawSpec(allErrors()[:2]),
+		`no layer named "cuont"`:                                         rawSpec(positiveErrors(), "divisor", "cuont"),
 		"counts outputs the shape (3), but a divisor must be one number": rawSpec(positiveErrors(), "divisor", "counts"),
-		"sum depends on the output":                                      rawSpec(positiveErrors(), "divisor", "sum"),
+		"divisor sum depends on":                                         rawSpec(positiveErrors(), "divisor", "sum"),
 		"reduction: sum cannot be combined with divisor":                 rawSpec(positiveErrors(), "divisor", "count", "reduction", "sum"),
-		"apply only to a custom loss with like: raw":                     rawSpec(allErrors(), "like", "mse", "reduction", "sum"),
+		"only to a custom loss with `like: raw`":                         rawSpec(allErrors(), "like", "mse", "reduction", "sum"),
 		"predicts applies only to a custom loss with like: mse":          changed(rawSpec(allErrors()), func(s *Spec) { s.Loss.Fields["predicts"] = []any{"raw", "raw"} }),
 		"their shapes are (2, 3) and (3); remove the metric":             changed(rawSpec(allErrors()), func(s *Spec) { s.Metrics = []Node{makeNode("mae")} }),
 		"the only loss of a supervised job": changed(rawSpec(positiveErrors(), "divisor", "count"), func(s *Spec) {

@@ -200,7 +200,7 @@ func TestMistakesInNamedNetworks(t *testing.T) {
 		"expected one of tags, score":              func(s *Spec) { s.Outputs[0].Target = "" },
 		"give each target its own loss in outputs": func(s *Spec) { s.Outputs, s.Loss = nil, makeNode("mse") },
 		"pool it with sequence_pool":               func(s *Spec) { s.Model[1] = makeNode("flatten") },
-		"a conv1d changes the length":              func(s *Spec) { s.Model[1] = makeNode("conv1d", "filters", 4) },
+		"conv1d layer changes the length":          func(s *Spec) { s.Model[1] = makeNode("conv1d", "filters", 4) },
 		"chooses its own padding":                  func(s *Spec) { s.Model[1] = makeNode("conv1d", "filters", 4, "causal", true, "same", true) },
 		"transpose it back first":                  func(s *Spec) { s.Model[1] = makeNode("transpose") },
 		"with a value of fixed size":               func(s *Spec) { s.Model[1] = makeNode("add", "from", from("table", "numbers")) },

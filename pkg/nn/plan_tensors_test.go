@@ -34,14 +34,14 @@ func TestMistakesInTensorNames(t *testing.T) {
 		"has unprintable characters":                                {dense("tensors", tensorsOf("weight", "a\nb"))},
 		`two tensors of this layer have the name "w"`:               {l("layer_norm", "tensors", tensorsOf("weight", "w", "bias", "w"))},
 		`"w" has shape (4, 4) in layer 0, but this layer needs (4)`: {dense("tensors", w), l("layer_norm", "tensors", w)},
-		"running statistics cannot be shared":                       {l("batch_norm"), l("batch_norm", "tensors", tensorsOf("running_var", "0.running_var"))},
-		`"0.running_var" is taken`:                                  {l("batch_norm"), l("layer_norm", "tensors", tensorsOf("weight", "0.running_var"))},
+		"running statistics belong to one layer":                    {l("batch_norm"), l("batch_norm", "tensors", tensorsOf("running_var", "0.running_var"))},
+		`already named "0.running_var"`:                             {l("batch_norm"), l("layer_norm", "tensors", tensorsOf("weight", "0.running_var"))},
 		`an earlier layer has a tensor named "1.weight" too`:        {dense("tensors", tensorsOf("weight", "1.weight")), dense()},
-		"already comes from another layer":                          {dense("name", "a"), dense("tie", "a", "tensors", w)},
-		`already shares "w" through its field tie`:                  {l("rms_norm", "name", "a", "tensors", w), l("layer_norm", "tie", "a", "tensors", tensorsOf("bias", "w"))},
-		"differs from the lr_factor of layer 0":                     {dense("tensors", w), dense("tensors", w, "lr_factor", 0)},
-		"cannot be combined with lora_rank":                         {dense("tensors", w, "lora_rank", 2)},
-		`checkpoints use the name "exponents"`:                      {dense("tensors", tensorsOf("weight", "exponents"))},
+		"takes it from another layer":                               {dense("name", "a"), dense("tie", "a", "tensors", w)},
+		`would use "w" twice`:                                       {l("rms_norm", "name", "a", "tensors", w), l("layer_norm", "tie", "a", "tensors", tensorsOf("bias", "w"))},
+		`layer 0 share the tensor "w", but have different`:          {dense("tensors", w), dense("tensors", w, "lr_factor", 0)},
+		"a layer with lora_rank":                                    {dense("tensors", w, "lora_rank", 2)},
+		`"exponents" is reserved`:                                   {dense("tensors", tensorsOf("weight", "exponents"))},
 	} {
 		if _, err := NewPlan(classSpec(1, layers(model...)), classInput(4, 4)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)
@@ -63,7 +63,7 @@ func TestStateNamesAreReserved(t *testing.T) {
 			}
 			other := spec
 			other.Model = append(slices.Clone(spec.Model), makeNode("rms_norm", "tensors", tensorsOf("weight", state.Name)))
-			if _, err := NewPlan(other, in); err == nil || !strings.Contains(err.Error(), "checkpoints use the name") {
+			if _, err := NewPlan(other, in); err == nil || !strings.Contains(err.Error(), "reserved for the training state") {
 				t.Errorf("%s: error %v", state.Name, err)
 			}
 		}

@@ -63,15 +63,15 @@ func TestScheduleKnowsTheLastStep(t *testing.T) {
 func TestMistakesInTablesAndGroups(t *testing.T) {
 	table := func(field string, value any) Node { return makeNode("table", "factors", []any{1, 0.5}, field, value) }
 	for want, c := range map[string]Group{
-		"no factor above 0":          {Schedule: makeNode("table", "factors", 0)},
-		"the list factors has 2":     {Schedule: table("at", []any{0, 1, 2})},
-		"has 1 at position 1":        {Schedule: table("at", []any{1, 2})},
-		"has 0 at position 2":        {Schedule: table("at", []any{0, 0})},
-		"already covers 2 intervals": {Schedule: table("length", 1)},
-		"momentum is above 0":        {Schedule: table("momentum", []any{0.9, 0.8})},
-		"of the whole job":           {Schedule: makeNode("plateau")},
-		"with the optimizer sgd":     {Optimizer: map[string]float64{"beta1": 0.5}},
-		"but the optimizer has none": {Optimizer: map[string]float64{"momentum": 0.5}},
+		"no factor above 0":             {Schedule: makeNode("table", "factors", 0)},
+		"`factors` has 2":               {Schedule: table("at", []any{0, 1, 2})},
+		"has 1 at position 1":           {Schedule: table("at", []any{1, 2})},
+		"has 0 at position 2":           {Schedule: table("at", []any{0, 0})},
+		"span 2 intervals":              {Schedule: table("length", 1)},
+		"support a momentum schedule":   {Schedule: table("momentum", []any{0.9, 0.8})},
+		"of the whole job":              {Schedule: makeNode("plateau")},
+		"with the optimizer sgd":        {Optimizer: map[string]float64{"beta1": 0.5}},
+		"only if the optimizer has one": {Optimizer: map[string]float64{"momentum": 0.5}},
 	} {
 		spec, g := classSpec(1, layers(l("dense", "units", 2))), group(".*bias", 1, 1)
 		g.Schedule, g.Optimizer = c.Schedule, c.Optimizer

@@ -75,7 +75,7 @@ func TestMistakesWithTransposedSequences(t *testing.T) {
 	for want, body := range map[string][][]any{
 		"softmax cannot read a transposed":  {l("softmax")},
 		"add cannot combine a transposed":   {l("add", "from", from("x", "y"))},
-		"the output is a transposed":        {l("relu")},
+		"that is still transposed":          {l("relu")},
 		"sequence_pool cannot read a trans": {l("sequence_pool")},
 	} {
 		model := layers(append([][]any{l("embedding", "dim", 4, "name", "x"), l("transpose", "name", "y")}, body...)...)

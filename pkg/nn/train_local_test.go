@@ -242,9 +242,9 @@ func TestWhatLocalStepsRefuse(t *testing.T) {
 	adadelta.Optimizer = makeNode("adadelta")
 	averaged.Optimizer = makeNode("sgd", "ema", 0.9)
 	for want, spec := range map[string]Spec{
-		"step sizes of adadelta":                                      restartingSpec(adadelta),
+		"adadelta does not work with optimizer_state":                 restartingSpec(adadelta),
 		"sgd.ema: ema does not work with local_steps":                 localSpec(averaged),
-		"remove over or local_steps":                                  localSpec(classSpec(2, layers(l("batch_norm", "over", "batch"), l("dense", "units", 3)))),
+		"`over` or local_steps":                                       localSpec(classSpec(2, layers(l("batch_norm", "over", "batch"), l("dense", "units", 3)))),
 		"outer_momentum: expected a number of at least 0 and below 1": localSpec(good, "outer_momentum", 1),
 	} {
 		if _, err := NewPlan(spec, in); err == nil || !strings.Contains(err.Error(), want) {

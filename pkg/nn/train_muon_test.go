@@ -92,7 +92,7 @@ func TestMuonChoosesHiddenMatrices(t *testing.T) {
 		if len(got)+len(c.want) > 0 && !cmp.Equal(got, c.want) {
 			t.Errorf("%s: matrices %v, want %v", name, got, c.want)
 		}
-		if warned := len(plan.g.Warnings) > 0 && strings.Contains(plan.g.Warnings.Error(), "acts as adamw"); warned != (c.want == nil) {
+		if warned := len(plan.g.Warnings) > 0 && strings.Contains(plan.g.Warnings.Error(), "falls back to adamw"); warned != (c.want == nil) {
 			t.Errorf("%s: warnings %v", name, plan.g.Warnings)
 		}
 		for _, s := range newTrainer(t, plan, 2, 2).State() {

@@ -33,7 +33,8 @@ type Executor struct {
 func NewExecutor(eng *tensor.Engine, params *graph.Store, mem Workspace, maxRows, maxLanes int, recipe func()) (*Executor, error) {
 	plan := params.Plan
 	if maxRows < 1 || maxLanes < 1 || maxLanes > plan.Spec.Lanes {
-		return nil, fmt.Errorf("nn: cannot compute %d rows in %d of %d lanes; there must be at least one row and one lane, and no more lanes than the job has", maxRows, maxLanes, plan.Spec.Lanes)
+		return nil, fmt.Errorf("nn: invalid size of %d rows and %d lanes; expected at least 1 row, and 1 to %d lanes",
+			maxRows, maxLanes, plan.Spec.Lanes)
 	}
 	e := &Executor{Eng: eng, Plan: plan, Params: params, Mem: mem}
 	e.allocate(maxRows, maxLanes)

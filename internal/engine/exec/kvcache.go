@@ -20,7 +20,8 @@ type KVCache struct {
 // NewKVCache returns an empty cache, or an error if the model cannot use one.
 func NewKVCache(p *graph.Plan) (*KVCache, error) {
 	if f := p.Features[0]; len(p.Features) > 1 || !f.Variable || f.Tokens == 0 || len(f.Shape) != 1 || !p.Values[p.Nets[0].Output].Variable {
-		return nil, errors.New("nn: the model cannot generate text, because it does not map a text to an output for each of its tokens")
+		return nil, errors.New("nn: the model cannot generate text, because it is not a language model: it must read one sequence of " +
+			"tokens, and have an output for each token")
 	}
 	c := &KVCache{Plan: p, layers: make([][]float32, p.Nets[0].To)}
 	for i, n := range p.Nodes[:p.Nets[0].To] {

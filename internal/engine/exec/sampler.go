@@ -48,7 +48,7 @@ func CheckChoice(c Choice, tokens int) error {
 	case !(c.RepetitionPenalty >= 0) || math.IsInf(c.RepetitionPenalty, 0):
 		return fmt.Errorf(prefix+"the repetition penalty is %v, but it must be finite and at least 0", c.RepetitionPenalty)
 	case c.First < 0 || int(c.First) >= tokens:
-		return fmt.Errorf(prefix+"First is token %d, but the vocabulary has only the tokens 0 to %d", c.First, tokens-1)
+		return fmt.Errorf(prefix+"the option First is %d, but it must be a token id from 0 to %d", c.First, tokens-1)
 	}
 	return nil
 }

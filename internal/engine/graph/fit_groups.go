@@ -40,8 +40,8 @@ func (p trainingFitter) fitGroups() {
 			prm.rule, prm.schedule, path = p.groupRule(g, net), p.groupSchedule(g), cmp.Or(g.Schedule.Path, path)
 		}
 		if _, m := p.Scheduled(j, 0, 1, 1); m > 0 && (net.Muon != nil || !optim.TakesMomentum(p.Rule(j))) {
-			p.errs.Addf(path+".momentum", "the schedule sets the momentum, which this optimizer does not support. It works with adam and adamw, and with sgd and rmsprop if their momentum is above 0; "+
-				"change the optimizer or the schedule")
+			p.errs.Addf(path+".momentum", "this optimizer does not support a momentum schedule. Remove momentum from the schedule, or use "+
+				"adam, adamw, or sgd or rmsprop with a momentum above 0")
 			return
 		}
 	}
@@ -67,8 +67,8 @@ func (p trainingFitter) groupRule(g *schema.Group, net *Network) optim.Rule {
 	}
 	own.fitOptimizer(p.errs)
 	if own.Rule != nil && len(own.Rule.Slots()) > len(net.Rule.Slots()) {
-		p.errs.Addf(g.Path+".momentum", "this group has a momentum, but the optimizer has none, which is not supported; set momentum on the optimizer, "+
-			"and put the other parameters in a group with momentum: 0")
+		p.errs.Addf(g.Path+".momentum", "a parameter group can have a momentum only if the optimizer has one. Set momentum on the "+
+			"optimizer, and put the other parameters in a group with momentum: 0")
 	}
 	return own.Rule
 }

@@ -34,7 +34,8 @@ func (p headFitter) findTargets() {
 		p.errs.Addf("outputs", "outputs cannot be combined with a top-level loss or metrics; move loss and metrics into the entries of outputs")
 	}
 	if !p.Recipe.Supervised {
-		p.errs.Addf("outputs", "the field outputs works only with the supervised recipe; remove the recipe, or use loss instead of outputs")
+		p.errs.Addf("outputs", "`outputs` works only for supervised training, but the job sets another `recipe`. Remove `recipe`, or use "+
+			"`loss` instead of `outputs`")
 	}
 	// An output can refer to a layer or to a block. Map both kinds of names to the layer that computes the output.
 	layers := map[string]string{}
@@ -84,7 +85,8 @@ func (p headFitter) fitLosses() {
 	p.Judged().Logits = p.Heads[0].Logits
 	for _, n := range p.Nodes {
 		if n.Loss && p.MultiOutput() {
-			p.errs.Addf(n.path, "%s adds a loss of its own, which cannot be combined with outputs; use loss instead of outputs", n.Kind)
+			p.errs.Addf(n.path, "a job with several outputs cannot use a %s layer, because that layer adds a loss of its own. Use `loss` "+
+				"instead of `outputs`", n.Kind)
 		}
 	}
 }
@@ -120,9 +122,9 @@ func (p headFitter) fitLoss(h *Head) {
 		p.checkGlobalBatch("the loss is computed over the whole global batch, ")
 	}
 	if objective.Unconverted(h.Objective, n, h.Truth) {
-		p.Warnings.Addf(n.Path, "this loss reads several outputs for a normalized target, "+
-			"so predictions will not be converted back to the units of the data; to convert them, declare what each output means, "+
-			"as in predicts: [estimate, log_scale], or use %s", remedy.Set("data.normalise_target", "none"))
+		p.Warnings.Addf(n.Path, "predictions will stay normalized instead of being converted to the target's units, because the loss does "+
+			"not declare what each of its outputs means. Declare that, as in predicts: [estimate, log_scale], or use %s",
+			remedy.Set("data.normalise_target", "none"))
 	}
 }
 
@@ -133,7 +135,8 @@ func (p headFitter) checkIgnored(h *Head) {
 	case t.Mixed:
 		p.errs.Addf(h.Loss.Path, "mixup cannot be combined with data.ignore, because it would blend ignored targets into the others; remove mixup or data.ignore")
 	case p.Values[h.Logits].MaxRows()*h.Objective.Rows() != t.Size():
-		p.errs.Addf(h.Loss.Path, "%s does not compute a separate term for each element of the target, so it cannot ignore individual elements; remove data.ignore", h.Loss.Kind)
+		p.errs.Addf(h.Loss.Path, "the loss %s does not support data.ignore, because it does not score each element of the target "+
+			"separately; remove data.ignore", h.Loss.Kind)
 	}
 }
 
@@ -149,9 +152,11 @@ func (p headFitter) checkLengths(h *Head, path string) {
 	case v.Variable && h.Truth.Along == "":
 		p.errs.Addf(path, "the output has a variable length, but the target has a fixed size; pool the positions with sequence_pool")
 	case h.Truth.Along != "" && (!v.Variable || p.Features[v.Feature].Name != h.Truth.Along):
-		p.errs.Addf(path, "the target has a value for every position of the input %s, but the model's output does not; compute the output from that input, without pooling its positions", h.Truth.Along)
+		p.errs.Addf(path, "the model must output one prediction for each position of the input %s, because the target has one value for "+
+			"each. Compute the output from that input, without pooling its positions", h.Truth.Along)
 	case v.Lengths != nil:
-		p.errs.Addf(path, "the target has a value for every position of %s, but a conv1d changes the length; give it stride 1, and same: true or causal: true", h.Truth.Along)
+		p.errs.Addf(path, "a conv1d layer changes the length of the sequence %s, but the target needs one prediction for each position. "+
+			"Give the conv1d stride: 1, and either same: true or causal: true", h.Truth.Along)
 	}
 }
 
@@ -212,7 +217,8 @@ func (p headFitter) separateLosses(h *Head) {
 		return
 	}
 	if slices.ContainsFunc(p.Nodes, func(o Node) bool { return !o.InLoss && slices.Contains(o.In, h.Logits) }) {
-		p.errs.Addf(n.path, "the loss reads this ensemble_head, so no other layer can read it; give the other layer an ensemble_head of its own")
+		p.errs.Addf(n.path, "the output of this ensemble_head goes both to the loss and to another layer, which is not supported. Add a "+
+			"second ensemble_head for the other layer")
 	}
 	l.OwnLosses = true
 	n.Layer, h.Ensemble = l, n

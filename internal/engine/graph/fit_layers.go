@@ -140,7 +140,8 @@ func (p layerFitter) checkSequence(s *layer.Site, kind string, ins []int, f *lay
 	case slices.ContainsFunc(ins, func(v int) bool {
 		return p.Values[v].Variable && !slices.Equal(p.Values[v].Lengths, p.Values[ins[0]].Lengths)
 	}):
-		s.Fail("from", "%s cannot combine sequences whose lengths conv1d has changed in different ways; give both the same stride, and same: true", kind)
+		s.Fail("from", "%s needs sequences of equal length, but earlier conv1d layers have changed their lengths differently. Give those "+
+			"layers the same stride, and same: true", kind)
 	}
 }
 
@@ -261,10 +262,11 @@ func (p layerFitter) checkUsed(net *Network) {
 	nodes := p.Nodes[net.From:net.To]
 	for _, n := range nodes {
 		if read[n.OutValue] && p.Values[n.OutValue].Transposed {
-			p.errs.Addf(n.path, "the output is a transposed sequence of variable length; transpose it back, or pool it with global_max_pool")
+			p.errs.Addf(n.path, "the model cannot end with a variable-length sequence that is still transposed. Add another transpose "+
+				"layer after this one, or pool the sequence with global_max_pool")
 		}
 		if read[n.OutValue] && p.Values[n.OutValue].Tokens > 0 {
-			p.errs.Addf(n.path, "the model outputs token ids, which no loss can read; add an embedding layer")
+			p.errs.Addf(n.path, "the model's output is token ids, but a loss needs numbers; add an embedding layer after this one")
 		}
 		for _, v := range n.In {
 			read[v] = true

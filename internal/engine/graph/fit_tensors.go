@@ -37,7 +37,8 @@ func (p layerFitter) nameTensors(s *layer.Site, layerName string, f layer.Fitted
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		switch name, field := given[key], layer.TensorsField+"."+key; {
 		case s.Int("lora_rank") > 0:
-			s.Fail(field, "the field tensors cannot be combined with lora_rank, because LoRA tensors are named after their layer; set the layer's name instead")
+			s.Fail(field, "`tensors` cannot rename the tensors of a layer with lora_rank, because they are named after the layer. Remove "+
+				"`tensors`, and set the layer's `name` instead")
 		case !slices.Contains(own, key):
 			s.Fail(field, "the layer has no tensor %q%s", key, suggest.DidYouMeanThen(key, own, "it has "+cmp.Or(strings.Join(own, ", "), "none")))
 		case name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !unicode15.IsPrint(r) }):
@@ -67,15 +68,17 @@ func (p layerFitter) sharedParams(s *layer.Site, n schema.Node, f layer.Fitted, 
 		switch field := layer.TensorsField + "." + key; {
 		case i < len(shared) && shared[i] >= 0:
 			if given {
-				s.Fail(field, "this parameter already comes from another layer through tie, so it cannot be renamed; remove either this entry or tie")
+				s.Fail(field, "cannot rename this parameter, because `tie` takes it from another layer; remove either this entry or `tie`")
 			}
 		case !taken:
 		case !given:
-			s.Fail("", "an earlier layer has a tensor named %q too; rename one of the layers. If they should share the tensor, list it in this layer's field tensors", names[i])
+			s.Fail("", "an earlier layer has a tensor named %q too; rename one of the layers. To share the tensor instead, list it under "+
+				"`tensors` in this layer", names[i])
 		case j == aBuffer || i >= len(shared):
-			s.Fail(field, "the name %q is taken, and running statistics cannot be shared; choose another name", names[i])
+			s.Fail(field, "another tensor is already named %q. The two cannot be shared, because running statistics belong to one layer "+
+				"only; choose another name", names[i])
 		case slices.Contains(shared, j):
-			s.Fail(field, "this layer already shares %q through its field tie, and cannot use it for a second tensor; choose another name", names[i])
+			s.Fail(field, "this layer would use %q twice, once through `tie` and once through this entry; choose another name", names[i])
 		default:
 			shared[i] = j
 			p.checkShared(s, n, f.Params[i], &p.Params[j])
@@ -90,11 +93,13 @@ func (p layerFitter) checkShared(s *layer.Site, n schema.Node, own layer.Param, 
 	owner, field := &p.Nodes[earlier.Node], layer.TensorsField+"."+own.Name
 	switch _, ownFactor := n.Fields[layer.LRFactor]; {
 	case owner.Net != len(p.Nets)-1:
-		s.Fail(field, "%q belongs to another network, which has its own optimizer; choose another name", earlier.FullName)
+		s.Fail(field, "cannot share the tensor %q, because it belongs to another network of the job, which has its own optimizer; choose "+
+			"another name", earlier.FullName)
 	case !slices.Equal(own.Shape, earlier.Shape):
 		s.Fail(field, "%q has shape %s in layer %s, but this layer needs %s", earlier.FullName, shapes.String(earlier.Shape), owner.OwnName(), shapes.String(own.Shape))
 	case ownFactor && s.Float(layer.LRFactor) != owner.Factor:
-		s.Fail(layer.LRFactor, "this lr_factor differs from the lr_factor of layer %s, with which this layer shares %q; set it on that layer, or use groups", owner.OwnName(), earlier.FullName)
+		s.Fail(layer.LRFactor, "this layer and layer %s share the tensor %q, but have different values of lr_factor. Set lr_factor only on "+
+			"the earlier layer, or use the job's `groups`", owner.OwnName(), earlier.FullName)
 	}
 }
 
@@ -156,7 +161,8 @@ func (p trainingFitter) checkStateNames() {
 	}
 	for _, t := range tensors {
 		if reserved[t.Name] {
-			p.errs.Addf("model", "checkpoints use the name %q for the training state; give the model's tensor another name", t.Name)
+			p.errs.Addf("model", "the tensor name %q is reserved for the training state in checkpoints; give the model's tensor another "+
+				"name", t.Name)
 		}
 	}
 }

@@ -41,7 +41,8 @@ func (p layerFitter) tiedParams(s *layer.Site, n schema.Node, f layer.Fitted) []
 	_, ownFactor := n.Fields[layer.LRFactor]
 	switch {
 	case !slices.ContainsFunc(tied, func(j int) bool { return j >= 0 }):
-		s.Fail(layer.TieField, "layer %s (%s) has none of this layer's parameters; tie layers of the same kind, or dense to embedding", name, owner.Kind)
+		s.Fail(layer.TieField, "cannot tie this layer to layer %s (%s), because they have no parameter in common. Tie layers of the same "+
+			"kind, or a dense layer to an embedding", name, owner.Kind)
 	case len(f.Buffers) > 0:
 		s.Fail(layer.TieField, "%s has running statistics, which cannot be tied; use layer_norm or group_norm", n.Kind)
 	case ownFactor && s.Float(layer.LRFactor) != owner.Factor:

@@ -185,7 +185,8 @@ func (p trainingFitter) fitLocalSteps() {
 			p.errs.Addf(net.Optimizer.Path+".ema", "ema does not work with local_steps, whose outer optimizer already averages the parameters; remove one of the two")
 		}
 		if p.Local.Restart && net.Optimizer.Kind == "adadelta" {
-			p.errs.Addf(n.Path+".optimizer_state", "restart would reset the step sizes of adadelta each time the workers combine their models; set optimizer_state to average, or use another optimizer")
+			p.errs.Addf(n.Path+".optimizer_state", "adadelta does not work with optimizer_state: restart, which would reset its step sizes "+
+				"whenever the workers average their models. Set optimizer_state to average, or use another optimizer")
 		}
 	}
 }
@@ -211,10 +212,12 @@ func (p trainingFitter) checkInt8() {
 			"attention layers with at least %d inputs and outputs, and to %s. A layer must also process %d rows in a step, "+
 			"and must not be an output layer", minMixedWidth, p.Precision().Int8Convolutions(), minMixedRows)
 	case slices.ContainsFunc(p.Params, func(prm Param) bool { return prm.Factor == 0 && prm.quantizable() }):
-		p.Warnings.Addf("precision", "int8 has no effect: tensors whose names begin with %q stay in float32", constantPrefix)
+		p.Warnings.Addf("precision", "int8 has no effect, because the only frozen weights that qualify are constants, which stay in "+
+			"float32 (their names begin with %q)", constantPrefix)
 	case p.Trained == p.Size:
-		p.errs.Addf("precision", "int8 applies only to frozen weights, and this job trains all of its weights; use %s to train them with int8 products. "+
-			"To keep int8, freeze some layers with lr_factor: 0, or a pretrained model with %s (or lora, for a transformer)%s",
+		p.errs.Addf("precision", "int8 applies only to frozen weights, but this job has none. To train with int8 matrix multiplications, "+
+			"use %s. Alternatively, freeze some layers with lr_factor: 0, or freeze a pretrained model with %s (a transformer can "+
+			"also use the mode lora)%s",
 			remedy.Set("precision", "mixed"), remedy.Set("model.mode", "frozen"), remedy.OnCommandLine("use --precision int8 to run a trained model in int8"))
 	default:
 		p.errs.Addf("precision", "int8 applies only to frozen dense and attention layers with at least %d inputs and outputs, "+

@@ -29,8 +29,8 @@ func (p trainingFitter) markMatrices() {
 	}
 	for _, net := range p.Nets {
 		if net.Muon != nil && !slices.ContainsFunc(p.Params, func(prm Param) bool { return prm.Matrices > 0 && prm.Node >= net.From && prm.Node < net.To }) {
-			p.Warnings.Addf(net.Optimizer.Path, "muon acts as adamw for this model, because it applies only to trained matrices with at least %d "+
-				"inputs and outputs between the first and the last layer with weights, and the model has none", minMatrixSide)
+			p.Warnings.Addf(net.Optimizer.Path, "muon falls back to adamw for all parameters, because the model has no hidden layer with a "+
+				"trained weight matrix of at least %d inputs and outputs", minMatrixSide)
 		}
 	}
 }

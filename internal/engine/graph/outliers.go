@@ -126,7 +126,8 @@ func (p Precision) ReadChannels(tensors []Tensor) (Channels, error) {
 		last, inputs := float32(-1), p.Params[j].Shape[1]
 		for _, x := range t.F32[i*outlierChannels:][:outlierChannels] {
 			if !(x > last && x < float32(inputs)) || x != float32(int(x)) {
-				return nil, fmt.Errorf("nn: tensor %q is damaged: it has %v for %s; expected ascending integers below %d", t.Name, x, p.Params[j].FullName, inputs)
+				return nil, fmt.Errorf("nn: tensor %q is damaged: it lists the invalid channel %v for %s (channels must be ascending "+
+					"integers below %d); restore the file from a copy", t.Name, x, p.Params[j].FullName, inputs)
 			}
 			channels[j] = append(channels[j], int(x))
 			last = x

@@ -75,7 +75,7 @@ func (p compiler) findPrefix() {
 		obstacle = "no record can begin with these tokens"
 	}
 	if obstacle != "" {
-		p.Warnings.Addf("shared_prefix", "the tokens that all records begin with are computed again for every record instead of once, because %s", obstacle)
+		p.Warnings.Addf("shared_prefix", "the shared prefix is computed separately for every record, which is slower, because %s", obstacle)
 		return
 	}
 

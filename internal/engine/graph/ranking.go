@@ -51,7 +51,8 @@ func (r *ranking) Exchange(count func(lane int) int, sum func(words []int32) err
 			return err
 		}
 	} else if local < total {
-		return errors.New("nn: a ranked metric such as roc_auc needs the records of all ranks; call ShareWith first, so that the ranks can exchange them")
+		return errors.New("nn: a metric such as roc_auc needs the predictions of all workers, but this worker has only its own; call " +
+			"ShareWith before computing it")
 	}
 	r.All = r.All[:0]
 	r.All.Take(r.words)

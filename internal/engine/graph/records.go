@@ -34,7 +34,8 @@ func CheckInput(spec *Spec, in record.Input, errs *schema.Errors) {
 	}
 	for i, t := range p.Targets {
 		if f := p.LengthsOf(i); t.Along != "" && (f < 0 || len(t.Shape) == 0 || t.Shape[0] != p.Features[f].Shape[0]) {
-			errs.Addf("data", "target %s has a value for each position of %q, but there is no input of that name with a variable length and the same maximum length as the target", t.Name, t.Along)
+			errs.Addf("data", "target %s has one value per position of the input %q, so that input must exist, have a variable length, and "+
+				"have the same maximum length as the target", t.Name, t.Along)
 		}
 	}
 }
@@ -64,8 +65,11 @@ func (p *Plan) CheckInputs(b *record.Batch, rows int) error {
 }
 
 func checkOffsets(offsets []int, rows, maxLength int) error {
-	if len(offsets) <= rows || offsets[0] != 0 {
-		return fmt.Errorf("the row offsets are too few or do not begin at 0; %d rows need %d offsets", rows, rows+1)
+	if len(offsets) <= rows {
+		return fmt.Errorf("there are %d row offsets, but %d rows need %d offsets", len(offsets), rows, rows+1)
+	}
+	if offsets[0] != 0 {
+		return fmt.Errorf("the row offsets must begin at 0, but the first is %d", offsets[0])
 	}
 	for r := range rows {
 		if n := offsets[r+1] - offsets[r]; n < 0 || n > maxLength {

@@ -48,7 +48,8 @@ func checkTable(a schema.Args, path string, errs *schema.Errors) {
 	}
 	for i, n := range []int{len(at), len(a.Floats("momentum"))} {
 		if n > 0 && n != parts {
-			errs.Addf(path+[]string{".at", ".momentum"}[i], "this list has %d numbers, but the list factors has %d; give one number for each factor", n, parts)
+			errs.Addf(path+[]string{".at", ".momentum"}[i], "this list has %d numbers, but `factors` has %d; give one number for each "+
+				"factor", n, parts)
 		}
 	}
 	for i, part := range at {
@@ -59,7 +60,8 @@ func checkTable(a schema.Args, path string, errs *schema.Errors) {
 		parts = part + 1
 	}
 	if n := a.Int("length"); n > 0 && n < parts {
-		errs.Addf(path+".length", "length is %d, but the schedule's table already covers %d intervals; raise length or remove it", n, parts)
+		errs.Addf(path+".length", "length is %d, but the schedule's factors span %d intervals; raise length to at least that, or remove it",
+			n, parts)
 	}
 }
 

@@ -57,8 +57,14 @@ func (p headFitter) findTowers() {
 	for _, role := range []string{"anchor", "positive"} {
 		name := args.Text(role)
 		f := slices.Index(names, name)
-		if f < 0 || slices.Contains(p.TowerInputs, f) {
-			p.errs.Addf(n.Path+"."+role, "%q is not an input, or the loss already uses it; anchor and positive must be two different inputs out of %s%s", name, strings.Join(names, ", "), suggest.DidYouMean(name, names))
+		if f < 0 {
+			p.errs.Addf(n.Path+"."+role, "%q is not an input; expected one of %s%s",
+				name, strings.Join(names, ", "), suggest.DidYouMean(name, names))
+			return
+		}
+		if slices.Contains(p.TowerInputs, f) {
+			p.errs.Addf(n.Path+"."+role, "anchor and positive are both %q; choose two different inputs out of %s",
+				name, strings.Join(names, ", "))
 			return
 		}
 		p.TowerInputs = append(p.TowerInputs, f)
@@ -87,9 +93,9 @@ func alike(v record.Value, o record.Value) bool {
 func (p headFitter) checkGlobalBatch(needs string) {
 	switch path := p.Spec.Loss.Path; {
 	case !p.Recipe.Supervised:
-		p.errs.Addf(path, "contrastive needs the supervised recipe; remove the recipe")
+		p.errs.Addf(path, "the contrastive loss works only for supervised training; remove the job's `recipe` field")
 	case p.Spec.LocalSteps != nil:
-		p.errs.Addf(path, "%sbut with local_steps every lane (slice of the batch) trains by itself; remove local_steps", needs)
+		p.errs.Addf(path, "%sbut with local_steps each slice of the batch is trained separately; remove local_steps", needs)
 	case p.Spec.InTurns:
 		p.errs.Addf(path, "%sbut workers.records splits the batch; remove workers.records, and lower global_batch or add workers if memory is short", needs)
 	case p.Spec.GlobalBatch == 1 && p.Spec.Loss.Kind != objective.CustomLoss:
@@ -121,8 +127,8 @@ func (p layerFitter) withTowers() []schema.Node {
 			for j, from := range n.From {
 				n.From[j] = rename(from)
 				if t == 0 && slices.Contains(inputs[1:], from) {
-					p.errs.Addf(n.Path+".from", "the layer reads the input %s, but with the contrastive loss the model reads only %s, and is then applied to the other inputs too; "+
-						"remove the from field", from, inputs[0])
+					p.errs.Addf(n.Path+".from", "this layer cannot read the input %s. With the contrastive loss, define the model for the "+
+						"input %s only; lockstep applies it to the other inputs too. Remove the `from` field", from, inputs[0])
 				}
 			}
 			if i == 0 && len(n.From) == 0 {
@@ -155,7 +161,8 @@ func (original *Node) shareWith(s *layer.Site, f layer.Fitted) []int {
 	case len(f.Buffers) > 0:
 		s.Fail("", "%s has running statistics, which cannot be shared between the inputs of the contrastive loss; use layer_norm or group_norm", original.Kind)
 	case !slices.EqualFunc(f.Params, original.Params, func(a, b layer.Param) bool { return slices.Equal(a.Shape, b.Shape) }):
-		s.Fail("", "the parameters of %s depend on the maximum length; give all inputs the same maximum length", original.Kind)
+		s.Fail("", "the contrastive loss cannot share this %s layer between the inputs, because its size depends on their maximum lengths, "+
+			"which differ. Give all inputs the same maximum length", original.Kind)
 	}
 	return original.ParamIndices
 }

@@ -55,10 +55,12 @@ func fitBatchNorm(s *Site) Fitted {
 	}
 	over := s.Text("over")
 	if over == "batch" && s.at.InTurns {
-		s.Fail("over", "batch_norm with over: batch needs all records of a worker at once, but workers.records makes the worker process them in smaller chunks; remove over or workers.records")
+		s.Fail("over", "batch_norm with `over: batch` needs the whole batch at once, but workers.records splits it into chunks; remove "+
+			"either `over` or workers.records")
 	}
 	if over == "batch" && s.at.Local {
-		s.Fail("over", "batch_norm with over: batch needs statistics of the whole batch, but with local_steps the workers train separately; remove over or local_steps")
+		s.Fail("over", "batch_norm with `over: batch` needs statistics of the whole batch, but with local_steps the workers train "+
+			"separately; remove either `over` or local_steps")
 	}
 	c := in[:1]
 	l := batchNorm{channels: in[0], plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon")), momentum: s.Float("momentum"),

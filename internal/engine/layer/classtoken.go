@@ -16,7 +16,8 @@ func classTokenKind() LayerKind {
 				return Fitted{}
 			}
 			if s.In[0].Padding != nil {
-				s.Fail("", "class_token cannot follow a padded text; pool the text with sequence_pool")
+				s.Fail("", "class_token does not support padded text as input; remove this layer, and pool the text with sequence_pool "+
+					"instead")
 				return Fitted{}
 			}
 			x, token := s.operand(), Param{Name: "weight", Shape: []int{1, in[1]}, Init: Init{Kind: "normal", Deviation: s.Float("deviation")}}

@@ -131,7 +131,8 @@ func (s *Site) windowFits(w window, n int) bool {
 		s.Fail("kernel", "a filter that spans %d positions does not fit into a sequence of %d positions; use a smaller kernel, or add padding", w.reach(), n)
 	default:
 		if s.Bool("causal") && !s.variable() && in.Padding == nil && text.Tokens > 0 && slices.Equal(text.Shape, in.Shape[:1]) && n != in.Shape[0] {
-			s.warn("conv1d treats the positions of the text as channels, so it reads later tokens although it is causal; put transpose before and after it")
+			s.warn("this causal conv1d can see later tokens, because it treats the positions of the text as channels. Put a transpose " +
+				"layer before and after it")
 		}
 		return true
 	}

@@ -76,12 +76,15 @@ func fitDeltaRule(s *Site) Fitted {
 	l.Steps, l.keyWidth = steps, cmp.Or(s.Int("key_width"), features/(2*l.keyHeads+l.heads))
 	l.valueWidth = (features - 2*l.keyHeads*l.keyWidth) / l.heads
 	if min(l.keyWidth, l.valueWidth) < 1 || max(l.keyWidth, l.valueWidth) > maxDeltaWidth || l.stride() != features {
-		s.Fail("heads", "the first input has %d features, which cannot be split into %d query, %[2]d key and %d value heads of 1 to %d features each", features, l.keyHeads, l.heads, maxDeltaWidth)
+		s.Fail("heads", "the %d features of the first input cannot be split evenly into %d query heads, %[2]d key heads and %d value "+
+			"heads. Each head must have 1 to %d features. Change heads, key_heads or key_width",
+			features, l.keyHeads, l.heads, maxDeltaWidth)
 		return Fitted{}
 	}
 	gate := []int{steps, l.heads}
 	if slices.ContainsFunc(s.In[1:], func(v record.Value) bool { return !slices.Equal(v.Shape, gate) || v.Variable != first.Variable }) {
-		s.Fail("from", "the second or the third input has the wrong shape; both gates must have shape %s, with a number for each position and head", shapes.String(gate))
+		s.Fail("from", "the gates (the second and third input) must both have shape %s, with one number for each position and head",
+			shapes.String(gate))
 		return Fitted{}
 	}
 	// These initial values make the decay α about 0.95.

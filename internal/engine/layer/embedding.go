@@ -61,8 +61,9 @@ func fitEmbedding(s *Site) Fitted {
 		l.Each, f.Out = 1, []int{l.dim}
 	}
 	if l.Column >= 0 && l.Columns > 1 && l.size >= LargeTable && s.positions == 0 && s.Int("tokens") == 0 {
-		s.warn(fmt.Sprintf("this embedding reads one of %d columns, but its table has a row for each of the %d ids of all columns; "+
-			"a new model is smaller if each column has its own input in data.inputs (see docs/reference/job/example-jobs.md#rating-prediction for the limits)", l.Columns, in.Tokens))
+		s.warn(fmt.Sprintf("this embedding is larger than necessary: it reads one of %d columns, but has a row for each of the %d ids of "+
+			"all columns. To make a new model smaller, give each column its own input in data.inputs (see "+
+			"docs/reference/job/example-jobs.md#rating-prediction for the limits)", l.Columns, in.Tokens))
 	}
 	deviation := s.Float("deviation")
 	switch {
@@ -123,7 +124,8 @@ func tokenTypesKind() LayerKind {
 			}
 			l.Columns, l.size = shapes.Size(position), l.types*l.dim
 			if len(s.In) != 1 || in.Tokens == 0 || l.Columns > 2 {
-				s.Fail("", "the input of token_types is not the tokens of a text or of a pair of texts; name the model's text input in the layer's from field")
+				s.Fail("", "token_types must read the tokens of a text or of a text pair; set the layer's `from` field to the model's text "+
+					"input")
 			}
 			return Fitted{Layer: l, Out: out, KeepInts: []int{l.Each},
 				Params: []Param{{Name: "weight", Shape: []int{l.types, l.dim}, Init: Init{Kind: "normal"}}}}

@@ -65,7 +65,8 @@ func fitEnsembleHead(s *Site) Fitted {
 		return Fitted{}
 	}
 	if len(in) != 2 {
-		s.Fail("", "ensemble_head reads a vector for each member, but its input has shape %s; put ensemble before it", shapes.String(in))
+		s.Fail("", "ensemble_head needs an input of shape (members, features), but its input has shape %s; put an ensemble layer before it",
+			shapes.String(in))
 		return Fitted{}
 	}
 	l := EnsembleHead{Members: in[0], in: in[1], out: s.Int("units")}

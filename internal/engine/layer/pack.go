@@ -50,7 +50,8 @@ func packKind() LayerKind {
 			}
 			x, steps := s.In[1], s.In[0].Shape[0]
 			if x.Variable || x.Tokens > 0 || len(x.Shape) < 2 || x.Shape[0] != steps {
-				s.Fail("from", "pack needs numbers of the fixed shape (%d, features), but its second input is %s", steps, shapes.String(x.Shape))
+				s.Fail("from", "the second input of pack must be numbers (not tokens) with the fixed shape (%d, features), but it has "+
+					"shape %s", steps, shapes.String(x.Shape))
 				return Fitted{}
 			}
 			return Fitted{Layer: packLayer{packing{steps, shapes.Size(x.Shape[1:])}}, Out: slices.Clone(x.Shape), Sequence: KeepsLength}

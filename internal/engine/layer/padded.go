@@ -71,15 +71,15 @@ func skipsPadding(axis int, adapt paddingStrategy, k LayerKind) LayerKind {
 func (s *Site) checkToken(m mask) {
 	switch in := s.at.Input; {
 	case in.Shape == nil && !s.variable():
-		s.Fail("padding", "the field padding works only if tokens are the network's only input; with several inputs, "+
-			"hide the padding with the mask of dot_product_attention, or multiply by a mask")
+		s.Fail("padding", "`padding` cannot be used in a model with several inputs; it needs tokens as the only input. Hide the padding "+
+			"with the mask of dot_product_attention instead, or multiply by a mask")
 	case in.Shape == nil:
 		s.Fail("padding", "the field padding is not needed, because the inputs in data.inputs are not padded; remove the field")
 	case in.Tokens <= m.token:
 		s.Fail("padding", "the padding token %d is not in the model's vocabulary of %d tokens; give the id of the padding token, or remove the field", m.token, in.Tokens)
 	case shapes.Size(in.Shape) != m.steps:
-		s.Fail("padding", "the layer cannot tell which of its %d positions are padding, because the model's input of shape %s "+
-			"does not have one token for each position; remove the field", m.steps, shapes.String(in.Shape))
+		s.Fail("padding", "`padding` cannot be used here: the layer has %d positions, but the model's input of shape %s has a different "+
+			"number of tokens. Remove `padding`", m.steps, shapes.String(in.Shape))
 	}
 }
 

@@ -27,8 +27,8 @@ func (s *Site) paddingAfter(kind string, f Fitted) *record.Padding {
 		return in.Padding
 	}
 	if kind == "conv1d" && axis == 0 {
-		s.warn("conv1d treats the positions of the text as channels, and runs along the features of each word, so results depend on data.length; " +
-			"to convolve along the words, put transpose before conv1d, and after it unless global pooling follows")
+		s.warn("conv1d treats the positions of the text as channels, so it does not slide along the words, and results depend on " +
+			"data.length. Put a transpose layer before it. Put another one after it, unless global pooling follows")
 		return &record.Padding{Axis: -1}
 	}
 	differs := func(v record.Value) bool {
@@ -74,7 +74,8 @@ func (s *Site) warnOfPadding(kind string, shortened bool) {
 		s.warn("batch_norm includes the padding of texts in its statistics, so results depend on data.length; use layer_norm on (positions, features), or pool first")
 	case "slice":
 		if shortened && s.Int("start") > 0 {
-			s.warn("slice takes fixed positions, which are padding in short texts; for the last word, use sequence_pool: last")
+			s.warn("slice selects fixed positions, which hold only padding if a text is short. To select the last word of each text, use " +
+				"sequence_pool: last")
 		}
 	case "dot_product_attention":
 		if !s.Bool("causal") && !s.Bool("mask") {
@@ -112,7 +113,7 @@ func (s *Site) warn(msg string) {
 // positions.
 func (s *Site) pools(kind string) {
 	if p := s.In[0].Padding; p != nil && p.MixedBy != "" && len(s.In[0].Shape) > 1 {
-		s.warn(kind + " cannot exclude the padding of texts, because an earlier " + p.MixedBy + " mixes it with the words; " +
-			"predictions depend on data.length; pool before that layer, or remove it")
+		s.warn(kind + " cannot exclude the padding of texts, because an earlier " + p.MixedBy + " layer mixes it with the words. " +
+			"Predictions therefore depend on data.length. Pool before that layer, or remove that layer")
 	}
 }

@@ -19,7 +19,8 @@ type skippingPositions struct {
 func fitSkippingPositions(s *Site) Fitted {
 	switch {
 	case len(s.In) != 2 || s.In[1].Tokens == 0 || !s.In[0].Variable || !s.In[1].Variable:
-		s.Fail("from", "the layer's inputs do not fit skip_token, which needs two: a sequence of variable length, and the token ids that it was computed from, as in from: [x, tokens]")
+		s.Fail("from", "with skip_token, this layer needs two inputs, as in from: [x, tokens]. x must be a sequence of variable length, "+
+			"and tokens must be the token ids that x was computed from")
 		return Fitted{}
 	case s.Text("kind") != "learned":
 		s.Fail("skip_token", "skip_token cannot be used with %s positions; set kind to learned, or remove skip_token", s.Text("kind"))

@@ -73,8 +73,8 @@ func fitSDPA(s *Site) Fitted {
 	if s.Bool("mask") {
 		in = in[:len(in)-1]
 		if len(in) != 1 && len(in) != 3 {
-			s.Fail("from", "the layer has the wrong number of inputs. With mask: true, dot_product_attention needs from: [queries, keys, values, mask], "+
-				"or one input that concatenates the first three, followed by the mask")
+			s.Fail("from", "with mask: true, dot_product_attention needs four inputs, as in from: [queries, keys, values, mask], or two, "+
+				"as in from: [qkv, mask], where qkv concatenates the queries, keys and values")
 			return Fitted{}
 		}
 	}
@@ -84,8 +84,8 @@ func fitSDPA(s *Site) Fitted {
 	}
 	l.rope, l.window, l.factor = fitRope(s, l.width), min(s.Int("window"), l.Steps), float32(s.Float("scale"))
 	if l.keys != l.Steps && (l.Causal || l.window > 0 || l.biased || s.Float("rope_theta") > 0 || s.variable()) {
-		s.Fail("from", "there are %d queries and %d keys, but their numbers must be equal if the sequences have a variable length, "+
-			"or if the layer uses causal, window, rope_theta or a relative_bias", l.Steps, l.keys)
+		s.Fail("from", "this layer needs as many queries as keys, but it has %d queries and %d keys. They may differ only for sequences of "+
+			"fixed length, and without causal, window, rope_theta or relative_bias", l.Steps, l.keys)
 		return Fitted{}
 	}
 	if s.Bool("mask") && !l.fitMask(s) {

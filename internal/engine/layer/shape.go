@@ -43,8 +43,8 @@ func fitReshape(s *Site) Fitted {
 		case d == 0 && i < len(in):
 			out[i], product = in[i], product*float64(in[i])
 		case d < 1:
-			s.Fail("shape", "the axis length %d is not valid at this place in the list. Use a positive length, 0 to keep the length of that axis of the input %s, "+
-				"or -1 (only once) to have the length inferred", d, shapes.String(in))
+			s.Fail("shape", "the new shape cannot have %d at this position. Each entry must be a positive length, 0 to copy that axis from "+
+				"the input shape %s, or -1 (at most once) to infer the length", d, shapes.String(in))
 			return Fitted{}
 		default:
 			product *= float64(d)

@@ -50,7 +50,8 @@ type computedEmbedding struct {
 // float32 input.
 func (s *Site) readComputed(l Embedding, f Fitted) Fitted {
 	if n := s.Int("tokens"); n > maxIndices {
-		s.Fail("tokens", "%d tokens are too many, because the ids arrive as floating-point numbers, which can represent at most %d ids exactly", n, maxIndices)
+		s.Fail("tokens", "a vocabulary of %d tokens is too large for ids that are given as floating-point numbers; the limit is %d",
+			n, maxIndices)
 	}
 	f.Layer, f.detached = computedEmbedding{l, s.at.Path}, true
 	return f
@@ -68,7 +69,8 @@ func (l computedEmbedding) Forward(p *Pass) {
 			continue
 		}
 		if *p.v.Err == nil {
-			*p.v.Err = fmt.Errorf("nn: %s: the input has the number %v, but ids are integers from 0 to %d; check the data and the layers before it, or raise tokens", l.path, v, tokens-1)
+			*p.v.Err = fmt.Errorf("nn: %s: the input has the id %v, but ids must be integers from 0 to %d. Check the data and the "+
+				"earlier layers, or raise the layer's `tokens` field", l.path, v, tokens-1)
 		}
 		clear(ids)
 		p.Engine().Fill(p.Y(), float32(math.NaN()))

@@ -58,9 +58,11 @@ func batchSchema() schema.Field {
 func fitOfBatch(s *LossSite) Loss {
 	if s.Text(divisorField)+s.Text(reductionField) != "" || !s.at.Single {
 		if !s.at.Single {
-			s.Fail("the field batch works only if this is the only loss of a supervised job; use loss without outputs and recipe")
+			s.Fail("a loss with the field `batch` must be the only loss of a supervised job; put it under `loss`, and remove `outputs` and " +
+				"`recipe`")
 		} else {
-			s.Fail("the field batch cannot be combined with divisor or reduction, because its layers already compute the loss of the batch; remove divisor and reduction")
+			s.Fail("`batch` cannot be combined with `divisor` or `reduction`, because it already computes the loss of the whole batch; " +
+				"remove `divisor` and `reduction`")
 		}
 		return nil
 	}
@@ -76,9 +78,9 @@ func fitOfBatch(s *LossSite) Loss {
 		records, shape := entry.Int("records"), []int{l.features}
 		if l.whole[records] != nil || records > math.MaxInt32/l.features {
 			if l.whole[records] != nil {
-				s.Fail("the field batch has two entries for %d records; remove one of them", records)
+				s.Fail("`batch` has two entries with records: %d; remove one of them", records)
 			} else {
-				s.Fail("the field batch has an entry for %d records, which is too large a batch size; remove that entry", records)
+				s.Fail("`batch` has an entry with records: %d, but that batch size is too large; remove the entry", records)
 			}
 			return nil
 		}
@@ -90,7 +92,8 @@ func fitOfBatch(s *LossSite) Loss {
 			return nil
 		}
 		if out := l.whole[records].Shape; shapes.Size(out) != 1 {
-			s.Fail("the last layer of batch outputs the shape %s, but a loss must be one number, so end it with flatten and reduce", shapes.String(out))
+			s.Fail("the layers under `batch` must output a single number, but they output the shape %s; end them with flatten and reduce",
+				shapes.String(out))
 			return nil
 		}
 	}
@@ -172,8 +175,8 @@ func (l OfBatch) Compute(p *LossPass) {
 		// The loss is not defined for this batch size. That is an error in training. Evaluation leaves the batch out of
 		// the loss.
 		if p.DX != nil {
-			*v.Err = fmt.Errorf("nn: a batch has %d records, but the loss is defined only for batches of %v; "+
-				"restore the original global_batch and data, or create the job again",
+			*v.Err = fmt.Errorf("nn: a batch has %d records, but the custom loss supports only the batch sizes %v. Restore the original "+
+				"global_batch and data, or create the job again",
 				g.records, l.Sizes())
 		}
 		clear(p.Loss)
@@ -197,7 +200,8 @@ func (l OfBatch) check(p *LossPass) error {
 	}
 	for _, w := range p.Weight {
 		if w != 1 {
-			return fmt.Errorf("nn: a record has the weight %v, which a loss of the whole batch cannot apply; make the weights part of the target", w)
+			return fmt.Errorf("nn: a loss over the whole batch does not support sample weights, but a record has the weight %v; pass the "+
+				"weights as part of the target instead", w)
 		}
 	}
 	return nil

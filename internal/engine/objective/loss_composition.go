@@ -43,8 +43,9 @@ func (s *LossSite) compose(x, y []int, f lossFunc) composedLoss {
 		known, zero := target.Equal(target), target.Const(0)
 		terms = f(output, known.Where(target, zero))
 		if shape, ok := autodiff.Broadcast(known, terms); !ok || shapes.Size(shape) != terms.Size() {
-			s.Fail("some numbers of the target are missing, and the loss cannot skip them, because its result does not have one term per target number. "+
-				"The target has shape %s, but the result has shape %s", shapes.String(y), shapes.String(terms.Shape))
+			s.Fail("the target has missing values, which this loss cannot skip. To skip them, it must compute a separate loss for each "+
+				"target value, of shape %s, but it outputs the shape %s. Fill in the missing values, or change the loss",
+				shapes.String(y), shapes.String(terms.Shape))
 			return l
 		}
 		terms = known.Where(terms, zero)

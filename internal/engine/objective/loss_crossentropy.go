@@ -55,7 +55,7 @@ func fitCrossEntropy(s *LossSite) Loss {
 		s.Fail("class_weights are all 0, so nothing would be learned")
 	}
 	if s.Target.Mixed && (l.weights != nil || l.ignore >= 0) {
-		s.Fail("class_weights and ignore cannot be combined with mixup; choose one")
+		s.Fail("mixup cannot be combined with the loss's `class_weights` or `ignore`; remove mixup, or remove those fields")
 	}
 	if l.weights != nil && l.smoothing > 0 {
 		s.Fail("class_weights and label_smoothing cannot be combined; choose one")

@@ -52,13 +52,17 @@ func LossName(loss schema.Node) string {
 
 func fitCustomLoss(s *LossSite) Loss {
 	name := s.Text("name")
-	if name == "" || slices.ContainsFunc(Losses(), func(k lossKind) bool { return k.Name == name }) {
-		s.Fail("the name %q is empty or belongs to a built-in loss; choose another name for the custom loss", name)
+	if name == "" {
+		s.Fail("the name of the custom loss is empty; give it a name")
+		return nil
+	}
+	if slices.ContainsFunc(Losses(), func(k lossKind) bool { return k.Name == name }) {
+		s.Fail("the name %q belongs to a built-in loss; choose another name for the custom loss", name)
 		return nil
 	}
 	switch isRaw := s.Text("like") == raw; {
 	case !isRaw && (s.Text(divisorField)+s.Text(reductionField) != "" || len(s.Mappings(batchField)) > 0):
-		s.Fail("the fields batch, divisor and reduction apply only to a custom loss with like: raw; remove them")
+		s.Fail("`batch`, `divisor` and `reduction` apply only to a custom loss with `like: raw`; remove them")
 		return nil
 	case s.isWide():
 		return fitWide(s)
@@ -115,8 +119,8 @@ func (s *LossSite) compile(layers []schema.Node, x, y []int) *autodiff.Program {
 	}
 	program := last.Compile()
 	if !program.Differentiable(0) {
-		s.Fail("%s has no gradient with respect to the output, so nothing would be learned; make its layers use the value named output, "+
-			"and not only as an index or in a comparison", s.Text("name"))
+		s.Fail("%s has no gradient with respect to the model's output, so nothing would be learned. Its layers must compute with `output`; "+
+			"using it only as an index or in a comparison gives no gradient", s.Text("name"))
 		return nil
 	}
 	return program

@@ -49,7 +49,8 @@ func (s *LossSite) numbers(kind string) (int, bool) {
 		s.Fail("%s needs numbers as target, but the dataset has classes; use cross_entropy", kind)
 		return 0, false
 	case record.TargetNone:
-		s.Fail("%s needs numbers as target, but the dataset has none; "+remedy.Set("recipe", "autoencoder")+" makes every record its own target", kind)
+		s.Fail("%s needs numbers as target, but the dataset has no target. To train the model to reconstruct its input, use %s",
+			kind, remedy.Set("recipe", "autoencoder"))
 		return 0, false
 	}
 	want := s.Target.Shape

@@ -51,7 +51,8 @@ func fitMultinomial(s *LossSite) Loss {
 		return f.Name == name && f.Variable && len(f.Shape) == 1 && f.Tokens == s.Target.Classes
 	})}
 	if name != "" && l.exclude < 0 {
-		s.Fail("exclude is %q, but there is no input with that name that holds a list of classes; with format interactions, use exclude: owned", name)
+		s.Fail("`exclude` must name an input that holds a list of classes, but %q does not. For data of format interactions, use exclude: "+
+			"owned", name)
 	}
 	if !slices.Equal(s.Out, []int{l.classes}) {
 		s.FailModel("the network's output has shape %s, but multinomial with %d classes needs (%[2]d)", shapes.String(s.Out), l.classes)

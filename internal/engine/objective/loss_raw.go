@@ -49,13 +49,14 @@ func fitRaw(s *LossSite) Loss {
 	case s.Target.Kind != record.TargetValue:
 		s.Fail("%s needs numbers as target, but the dataset has %s; with like: raw, classes must be given as numbers too", name, targetName(s.Target))
 	case s.Target.Incomplete:
-		s.Fail("some numbers of the target are missing, and a custom loss with like: raw cannot skip them; use like: mse")
+		s.Fail("the target has missing values, which a custom loss with `like: raw` cannot skip; use `like: mse`")
 	case len(s.Mappings(batchField)) > 0:
 		return fitOfBatch(s)
 	case l.Sum && divides:
 		s.Fail("reduction: sum cannot be combined with divisor; remove one of them")
 	case (l.Sum || divides) && !s.at.Single:
-		s.Fail("divisor and reduction: sum work only if this is the only loss of a supervised job; remove them, or use loss without outputs and recipe")
+		s.Fail("a loss with `divisor` or `reduction: sum` must be the only loss of a supervised job. Remove these fields, or put the loss " +
+			"under `loss` and remove `outputs` and `recipe`")
 	default:
 		l.program = s.compileRaw()
 		if l.program != nil {
@@ -75,7 +76,8 @@ func (s *LossSite) compileRaw() *autodiff.Program {
 		return nil
 	}
 	if shapes.Size(program.Shape) != 1 {
-		s.Fail("the last layer of %s outputs the shape %s, but a custom loss with like: raw needs one number per record; end it with flatten and reduce", s.Text("name"), shapes.String(program.Shape))
+		s.Fail("the last layer of %s outputs the shape %s, but a custom loss with `like: raw` must output one number per record; end it "+
+			"with flatten and reduce", s.Text("name"), shapes.String(program.Shape))
 		return nil
 	}
 	switch _, divisor, _ := s.applyLayers(layers, x, y); {
@@ -83,8 +85,8 @@ func (s *LossSite) compileRaw() *autodiff.Program {
 		s.at.Errs.Addf(s.at.Path+"."+divisorField, "the layer %s outputs the shape %s, but a divisor must be one number per record", name, shapes.String(divisor.Shape))
 		return nil
 	case divisor.Compile().Differentiable(0):
-		s.at.Errs.Addf(s.at.Path+"."+divisorField, "%s depends on the output, but a divisor gets no gradient; if you intend that, "+
-			"pass it through a stop_gradient layer, and use that layer as the divisor", name)
+		s.at.Errs.Addf(s.at.Path+"."+divisorField, "the divisor %s depends on the model's output, but gradients cannot flow through a "+
+			"divisor. To treat it as a constant, pass it through a stop_gradient layer, and use that layer as the divisor", name)
 		return nil
 	}
 	last, divisor, _ := s.applyLayers(layers, x, y)

@@ -91,12 +91,13 @@ func (l Wide) Estimates(b *metric.Batch, scratch []float32) {
 func (s *LossSite) needEstimate(name string, loss Loss) {
 	s.needNumbers(name)
 	if l, ok := loss.(Raw); ok && l.x != l.y {
-		s.Fail("%s compares the output with the target number by number, but their shapes are %s and %s; remove the metric", name, shapes.String(s.Out), shapes.String(s.Target.Shape))
+		s.Fail("the metric %s needs an output and a target of the same size, but their shapes are %s and %s; remove the metric",
+			name, shapes.String(s.Out), shapes.String(s.Target.Shape))
 	}
 	if l, ok := loss.(Wide); ok {
 		if i := slices.Index(l.Predicts, estimate); i < 0 || slices.Contains(l.Predicts[i+1:], estimate) {
-			s.Fail("%s compares one output with the target, but the loss reads %d outputs; mark exactly one of them as the estimate, as in predicts: "+
-				"[estimate, log_scale], or remove the metric", name, len(l.Predicts))
+			s.Fail("the metric %s needs to know which of the model's %d outputs is the prediction. Mark exactly one as the estimate in the "+
+				"loss, as in predicts: [estimate, log_scale], or remove the metric", name, len(l.Predicts))
 		}
 	}
 }

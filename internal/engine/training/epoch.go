@@ -58,7 +58,8 @@ func (e *EpochStats) Tensors() []graph.Tensor {
 
 // Decode restores the statistics from the contents of the tensor that Tensors returned.
 func (e *EpochStats) Decode(words []int32) (err error) {
-	wrongSize := errors.New("nn: tensor " + EpochName + ", in which a checkpoint keeps the running metrics of the epoch, does not fit the metrics of the job; the checkpoint is damaged or belongs to another job")
+	wrongSize := errors.New("nn: the checkpoint is damaged or belongs to another job: its saved metrics (tensor " + EpochName +
+		") do not match the metrics of this job")
 	if len(words) < 2*len(e.Total) {
 		return wrongSize
 	}

@@ -126,7 +126,7 @@ func TestWarningsAboutThePrefix(t *testing.T) {
 		{promptJob, "", "", true},
 		{stored, "workers.min=2", "", true},
 		{stored, "workers.min=8", "on 8 workers a step is estimated to be slower", true},
-		{stored, "local_steps=4", "instead of once, because with local_steps", false},
+		{stored, "local_steps=4", "because with local_steps", false},
 		{stored, "data.train=most.jsonl", "do not begin with the tokens", false},
 		{stored, "data.train=most.jsonl shared_prefix=true", "", true},
 		{stored, "shared_prefix=false", "", false},

@@ -92,7 +92,7 @@ func (c choice) refusal() string {
 	case local && c[ema] > 0:
 		return "does not work with local_steps"
 	case strings.Contains(c.value(localSteps), "restart") && strings.HasPrefix(c.value(optimizer), "adadelta"):
-		return "step sizes of adadelta"
+		return "adadelta does not work with optimizer_state"
 	}
 	return ""
 }

@@ -96,7 +96,7 @@ func TestMistakesWithSeveralOutputs(t *testing.T) {
 		"the same number of outputs for each of the 2 numbers": wideSpec(t, gaussian, 5),
 		"predicts lists 2 outputs for each number":             wideSpec(t, gaussian, 6, "estimate", "scale"),
 		"log_scale":                wideSpec(t, gaussian, 4, "estimate", "logscale"),
-		"rmse compares one output": measured,
+		"rmse needs to know which": measured,
 	} {
 		if _, err := nn.NewPlan(spec, in); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)
