@@ -140,7 +140,7 @@ func TestLengthsOfArrays(t *testing.T) {
 		t.Errorf("the metrics are %v", e.Metrics)
 	}
 	for wrong, want := range map[string]string{"data.lengths.y=1": "allows the lengths 1 to 1", "data.lengths.ids=2": "one number for each record",
-		"draws=4": "the data cannot consist of 4 draws (stored epochs) of equal size", "global_batch=4": "leaves no training steps", "data.test={fraction: 0.5}": "held-out records"} {
+		"draws=4": "draws is 4", "global_batch=4": "leaves no training steps", "data.test={fraction: 0.5}": "held-out records"} {
 		if _, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml", Overrides: append(set, wrong)}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", wrong, err)
 		}

@@ -60,7 +60,7 @@ func TestAdapterFolderIsAModel(t *testing.T) {
 		t.Errorf("the exported adapter gives %q, want %q", got, want)
 	}
 	hubtest.Serve(t, nil) // with an empty cache
-	if err := m.WriteHuggingFace(out+"2", model.HuggingFaceOptions{Adapter: true}); err == nil || !strings.Contains(err.Error(), "may have merged") {
+	if err := m.WriteHuggingFace(out+"2", model.HuggingFaceOptions{Adapter: true}); err == nil || !strings.Contains(err.Error(), "started from another adapter") {
 		t.Errorf("without the base model: %v", err)
 	}
 }

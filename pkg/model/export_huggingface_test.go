@@ -451,9 +451,9 @@ func TestWriteHuggingFaceRefuses(t *testing.T) {
 		options                   HuggingFaceOptions
 		want                      string
 	}{
-		{"bert", "classes", "mode: frozen", "  - dense\n", HuggingFaceOptions{}, "other layers besides"},
-		{"vit", "images", "pooling: mean", "", HuggingFaceOptions{}, "only pooling: first"},
-		{"dinov2", "images", "pooling: first", "", HuggingFaceOptions{}, "also reads the mean of the patches"},
+		{"bert", "classes", "mode: frozen", "  - dense\n", HuggingFaceOptions{}, "layers that the job adds"},
+		{"vit", "images", "pooling: mean", "", HuggingFaceOptions{}, "pooling: first and normalize: false"},
+		{"dinov2", "images", "pooling: first", "", HuggingFaceOptions{}, "mean of the patches"},
 		{"bert", "classes", "mode: full", "", HuggingFaceOptions{Adapter: true}, "has no adapter"},
 		{"bert", "classes", "mode: lora", "", HuggingFaceOptions{Adapter: true}, "--base"},
 	} {

@@ -46,7 +46,8 @@ func (p *Plan) checkWindow(c Choice, text []int32) error {
 	case len(p.g.Features) > 1 || in.Tokens == 0 || len(in.Shape) != 1 || in.Variable:
 		return errors.New("the model does not read text, so it cannot continue one")
 	case !slices.Equal(out, []int{in.Shape[0], in.Tokens}):
-		return fmt.Errorf("the model cannot continue a text: its output is %s, but it needs a number for each of %d tokens at each of %d positions",
+		return fmt.Errorf("the model cannot generate text, because its output has the shape %s. It must output %d scores, one per "+
+			"token of the vocabulary, at each of %d positions",
 			shapes.String(out), in.Tokens, in.Shape[0])
 	case badChoice != nil:
 		return badChoice
@@ -81,8 +82,9 @@ func (d *Decoder) checkCausal() error {
 		}
 		copy(d.text[cut:], kept)
 		if slices.CompareFunc(y[:cut*n], first[:cut*n], cmp.Compare) != 0 {
-			return fmt.Errorf("the model cannot continue a text: its output at the first %d of %d positions depends on later positions. To make the model causal, "+
-				"set causal: true on attention and conv1d, put transpose before and after conv1d, and remove bidirectional from recurrent layers", cut, d.window)
+			return fmt.Errorf("the model cannot generate text, because it is not causal: its output at the first %d of %d positions "+
+				"depends on later tokens. To fix that, set causal: true on attention and conv1d, put transpose before and after "+
+				"conv1d, and remove bidirectional from recurrent layers", cut, d.window)
 		}
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrNoRecords means that an evaluation has no result, because none of its records had a nonzero weight in the loss.
-var ErrNoRecords = errors.New("no records to evaluate: all have weight 0 in the loss")
+var ErrNoRecords = errors.New("no records to evaluate: every record has the weight 0 in the loss")
 
 // Evaluator computes the loss and the metrics of a dataset with an Executor. Call Add for every
 // batch, sum Stats over the ranks, and call Result.
@@ -66,7 +66,7 @@ func (v *Evaluator) Result() (loss float64, metrics []float64, err error) {
 	a.Combine(v.out, 2*l.Totals)
 	if a.Empty() {
 		if loss, ok := v.exec.run.Plan.Heads[0].Objective.(objective.OfBatch); ok && loss.Sizes() != nil {
-			return 0, nil, fmt.Errorf("the loss is defined only for batches of %v records, and the evaluation has no such batch; "+
+			return 0, nil, fmt.Errorf("there are too few records to evaluate, because the loss works only on batches of %v records; "+
 				"evaluate on at least global_batch records", loss.Sizes())
 		}
 		return 0, nil, ErrNoRecords

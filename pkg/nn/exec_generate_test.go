@@ -191,7 +191,7 @@ func TestDecoderRefuses(t *testing.T) {
 		"two directions":             {writer(l("gru", "units", 3, "bidirectional", true)), Choice{}, []int32{1}, "remove bidirectional"},
 		"a filter to both sides":     {writer(l("transpose"), l("conv1d", "filters", 4, "same", true), l("transpose")), Choice{}, []int32{1}, "at the first 1 of 5 positions"},
 		"a filter without transpose": {writer(l("conv1d", "filters", 5, "causal", true)), Choice{}, []int32{1}, "put transpose before and after conv1d"},
-		"a class of the text":        {class, Choice{}, []int32{1}, "its output is (3)"},
+		"a class of the text":        {class, Choice{}, []int32{1}, "has the shape (3)"},
 		"numbers":                    {networks()["sequence"], Choice{}, []int32{1}, "does not read text"},
 		"no text":                    {good, Choice{}, nil, "at least one token"},
 		"an unknown token":           {good, Choice{}, []int32{7}, "at least one token, and all token ids must be from 0 to 6"},

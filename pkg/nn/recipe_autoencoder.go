@@ -46,7 +46,8 @@ func denoisingKind() RecipeKind {
 
 func fitAutoencoder(s *RecipeSite, a autoencoder) FittedRecipe {
 	if s.samples() > 0 {
-		s.Fail("", "a model with a %s layer needs the recipe variational_autoencoder", layer.SampleName)
+		s.Fail("", "a plain autoencoder cannot have a %s layer; remove that layer, or use variational_autoencoder instead",
+			layer.SampleName)
 	}
 	f := s.ownTarget(a)
 	if a != (autoencoder{}) {

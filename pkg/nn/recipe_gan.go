@@ -72,8 +72,8 @@ func ganKind() RecipeKind {
 func fitGAN(s *RecipeSite) FittedRecipe {
 	shape := s.numbers("gan")
 	for _, m := range s.Spec.Metrics {
-		s.Fail(m.Path, "the recipe gan has no target to compute this metric from; remove the metric. A GAN always reports discriminator_loss, "+
-			"generator_loss and told_apart")
+		s.Fail(m.Path, "this metric needs a target, and a GAN is trained without one; remove the metric. A GAN always reports the "+
+			"metrics discriminator_loss, generator_loss and told_apart")
 	}
 	g := gan{real: float32(1 - s.Float("smoothing")), boundary: 0.5}
 	if objective.BaseLoss(s.Spec.Loss) == "binary_cross_entropy" {

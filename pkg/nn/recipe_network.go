@@ -23,7 +23,8 @@ func (n *Network) Loss(y Targets) { n.LossFor(n, y) }
 // GAN uses it to compute the generator's loss from the discriminator's output.
 func (n *Network) LossFor(of *Network, y Targets) {
 	if n.net.Number != len(n.net.S.Nets)-1 {
-		n.net.S.Fail("network %d has a loss, but the job's loss reads the output of the last network, %d", n.net.Number, len(n.net.S.Nets)-1)
+		n.net.S.Fail("Loss or LossFor was called on Step.Network(%d), but only the last network can compute the loss; call it on "+
+			"Step.Network(%d)", n.net.Number, len(n.net.S.Nets)-1)
 		return
 	}
 	n.net.Score(0, y, of.net.Number, of.net.LayerLoss)
@@ -46,9 +47,11 @@ func (n *Network) Forward(x []float32) []float32 {
 	}
 	switch rows := s.Rows(); {
 	case n.net.Forwards == net.Runs():
-		s.Fail("the recipe runs network %d forward more often in one step than the %d times that NetworkSpec.Passes allows", n.net.Number, net.Runs())
+		s.Fail("Forward was called too often on Step.Network(%d). NetworkSpec.Passes limits the calls per step to %d",
+			n.net.Number, net.Runs())
 	case !n.net.ReadsBatch() && len(x) != rows*shapes.Size(net.Input.Shape):
-		s.Fail("network %d got %d numbers, but %d records of shape %s have %d numbers", n.net.Number, len(x), rows,
+		s.Fail("the input of Step.Network(%d).Forward has the wrong length: it has %d numbers, but %d records of shape %s need %d",
+			n.net.Number, len(x), rows,
 			shapes.String(net.Input.Shape), rows*shapes.Size(net.Input.Shape))
 	default:
 		n.net.Pass = exec.Pass{E: e, Net: n.net, Batch: s.Batch, Train: s.Train || s.Calibrating, Draws: true, Params: e.Params, Nth: n.net.Forwards}
@@ -92,11 +95,13 @@ func (n *Network) InputGradient() []float32 {
 func (n *Network) Backward() {
 	n.net.Backwards++
 	if n.net.Backwards > n.net.Plan().Runs() {
-		n.net.S.Fail("the recipe runs network %d backward more often in one step than the %d times that NetworkSpec.Passes allows", n.net.Number, n.net.Plan().Runs())
+		n.net.S.Fail("Backward was called too often on Step.Network(%d). NetworkSpec.Passes limits the calls per step to %d",
+			n.net.Number, n.net.Plan().Runs())
 		return
 	}
 	if n.net.S.Train && !n.step.Updates(n.net.Number) {
-		n.net.S.Fail("network %d runs backward in a step that does not update it", n.net.Number)
+		n.net.S.Fail("Backward was called on Step.Network(%d), but this step does not update that network; call Backward only if "+
+			"Step.Updates returns true", n.net.Number)
 		return
 	}
 	n.net.Backward(true)

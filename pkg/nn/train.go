@@ -49,7 +49,8 @@ func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer
 		return nil, graph.ErrOutline
 	}
 	if slices.ContainsFunc(plan.g.Params, func(p graph.Param) bool { return p.Int8 && p.Factor > 0 }) {
-		return nil, errors.New("nn: a plan from AllInt8 is only for inference, and cannot be trained; use WithInt8")
+		return nil, errors.New("nn: a Plan that AllInt8 returned is only for inference, and cannot be trained; to train, call WithInt8 " +
+			"instead")
 	}
 	mem := new(tensor.Arena)
 	t := &Trainer{plan: plan, params: graph.AllocateParameters(plan.g, mem), stats: training.NewStats(plan.g), epoch: training.NewEpochStats(plan.g)}

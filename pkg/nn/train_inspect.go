@@ -24,7 +24,8 @@ type Inspection struct {
 // afterwards, before you train.
 func (t *Trainer) Inspect(b *Batch) (in Inspection, err error) {
 	if t.replicas != nil {
-		return in, errors.New("nn: cannot inspect the gradient of a job with local_steps, because every lane has a gradient of its own; remove local_steps")
+		return in, errors.New("nn: cannot inspect the gradient of a job with local_steps, because each slice of the batch trains its " +
+			"own copy of the model; remove local_steps")
 	}
 	if in.InferenceLoss, err = t.inferenceLoss(b); err != nil {
 		return in, err

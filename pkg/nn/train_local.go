@@ -110,7 +110,7 @@ func (r *Replicas) lane(lane int) (totals, ranked, exponents, buffers []int32) {
 // All steps of a lane in a round must be consecutive.
 func (r *Replicas) Step(b *Batch) error {
 	if len(b.Lanes) != 1 {
-		return fmt.Errorf("nn: a local step has %d lanes; expected 1", len(b.Lanes))
+		return fmt.Errorf("nn: Replicas.Step got a batch with %d entries in Batch.Lanes, but it needs exactly 1", len(b.Lanes))
 	}
 	t, lane := r.t, b.Lanes[0]
 	if !r.open || lane != r.lanes[len(r.lanes)-1] {
@@ -151,7 +151,8 @@ func (r *Replicas) next(lane int) error {
 	case !r.open:
 		r.begin()
 	case len(r.lanes) == r.t.grad.MaxLanes:
-		return fmt.Errorf("nn: a round has more lanes than the %d that the trainer was created for", r.t.grad.MaxLanes)
+		return fmt.Errorf("nn: Replicas.Step was called for more than %d lanes (slices of the batch); pass a larger maxLanes to "+
+			"NewTrainer", r.t.grad.MaxLanes)
 	default:
 		r.finish()
 		r.current.set(r.t.grad.Eng, &r.start)

@@ -22,23 +22,28 @@ func CodingOf(metadata map[string]string) (*Manifest, error) {
 	}
 	m := &Manifest{}
 	if err := errors.Join(json.Unmarshal([]byte(input), &m.Input), json.Unmarshal([]byte(fit), &m.Fit)); err != nil {
-		return nil, fmt.Errorf("is damaged: %w", err)
+		return nil, damagedModel("its metadata cannot be read: %w", err)
 	}
 	for _, c := range slices.Concat(m.Fit.Columns, m.Fit.Target) {
 		if c.Type == "number" && c.Scale == 0 {
-			return nil, fmt.Errorf("is damaged: column %q has the scale 0", c.Name)
+			return nil, damagedModel("its metadata give column %q the invalid scale 0", c.Name)
 		}
 		if slices.ContainsFunc(c.Extensions, func(quantiles []float64) bool { return len(quantiles) < 2 }) {
-			return nil, fmt.Errorf("is damaged: column %q lacks quantiles", c.Name)
+			return nil, damagedModel("its metadata lack the quantiles of column %q", c.Name)
 		}
 		if c.Type == "image" && (len(c.Shape) != 3 || c.Shape[0] != len(c.Channels) || c.Shape[0] > 3 || slices.Min(c.Shape) < 1) {
-			return nil, fmt.Errorf("is damaged: column %q has the shape %v", c.Name, c.Shape)
+			return nil, damagedModel("its metadata give column %q the invalid image shape %v", c.Name, c.Shape)
 		}
 	}
 	if err := m.Fit.restoreTokenizers(metadata); err != nil {
-		return nil, fmt.Errorf("is damaged: %w", err)
+		return nil, damagedModel("%w", err)
 	}
 	return m, nil
+}
+
+// damagedModel returns the error for a model file whose metadata have the given fault.
+func damagedModel(format string, args ...any) error {
+	return fmt.Errorf("the model file is damaged: %w; restore it from a copy, or train the model again", fmt.Errorf(format, args...))
 }
 
 // InputNames returns a name for each possible input of the network. For text, the result is the vocabulary, indexed by

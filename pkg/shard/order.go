@@ -22,7 +22,8 @@ func (d *Sampler) KeepLanes() { d.sticky, d.orders = true, make([]laneOrder, d.l
 func (d *Sampler) SetEpochs(draws int, inOrder, dropLast bool) error {
 	all := d.Records()
 	if draws < 1 || all%int64(draws) != 0 {
-		return fmt.Errorf("the data cannot consist of %d draws (stored epochs) of equal size, because it has %d training records; correct the number of draws", draws, all)
+		return fmt.Errorf("draws is %d, but the %d training records cannot be divided into that many epochs of equal size; set draws "+
+			"to the number of epochs that the data contain", draws, all)
 	}
 	records := all / int64(draws)
 	if dropLast && records < int64(d.batch) {

@@ -26,8 +26,10 @@ func permitAMX() error {
 	case 0:
 		return nil
 	case syscall.ENOSPC:
-		return fmt.Errorf("arch_prctl refused it (%w): a C library has set up a signal stack that is too small", errno)
+		return fmt.Errorf("the kernel did not allow AMX instructions (arch_prctl: %w), because a C library has set up a signal "+
+			"stack that is too small", errno)
 	default:
-		return fmt.Errorf("arch_prctl refused it (%w): it needs Linux 5.16 or newer, and any sandbox must allow it", errno)
+		return fmt.Errorf("the kernel did not allow AMX instructions (arch_prctl: %w). They need Linux 5.16 or newer, and a "+
+			"sandbox must not block them", errno)
 	}
 }

@@ -78,7 +78,7 @@ func ISAs() []string {
 // New returns an engine. It returns an error if the machine cannot run the requested instruction set.
 func New(c Config) (*Engine, error) {
 	if c.Threads < 0 {
-		return nil, fmt.Errorf("tensor: %d threads; use 0 for one per core", c.Threads)
+		return nil, fmt.Errorf("tensor: the number of threads is %d, but it must not be negative; use 0 for one thread per core", c.Threads)
 	}
 	if c.Threads == 0 {
 		c.Threads = machine.Threads()

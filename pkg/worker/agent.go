@@ -181,7 +181,7 @@ func (a *agent) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), a.stopTimeout+blobstore.ReadTime(j.replica.bytes))
 	defer cancel()
 	if err := errors.Join(j.saveLast(ctx), a.handOver(j)); err != nil {
-		a.log.Warn("could not save the state before stopping", zap.String("job", j.id), zap.Error(err))
+		a.log.Warn("could not save the job's training state before this worker stopped", zap.String("job", j.id), zap.Error(err))
 	}
 }
 
@@ -207,7 +207,8 @@ func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *p
 			// ring member reports a broken ring, and prepares the job when it gets its next assignment.
 			j.reload = true
 			if !want.Invited {
-				return &brokenError{err: fmt.Errorf("cached files were deleted, and will be fetched again: %w", err)}
+				return &brokenError{err: fmt.Errorf("the job's cached files were deleted from this worker's disk; it will fetch them "+
+					"again automatically: %w", err)}
 			}
 		}
 	}()

@@ -58,7 +58,8 @@ func (g *generation) agree(ctx context.Context) error {
 		return &brokenError{err: fmt.Errorf("job %s cannot continue, because none of its current workers has its training state. Start one of the workers %v, which have its checkpoint at %s",
 			g.task.job, g.assignment.Checkpoint.WorkerIds, floor)}
 	case len(holders) > 0 && best.compare(floor) < 0:
-		return &brokenError{err: fmt.Errorf("job %s cannot continue, because its current workers only have the older training state at %s. Start one of the workers %v, which have its newer checkpoint at %s",
+		return &brokenError{err: fmt.Errorf("job %s cannot continue, because its current workers have only an outdated training state, "+
+			"from %s. Start one of the workers %v, which have its latest checkpoint, from %s",
 			g.task.job, best, g.assignment.Checkpoint.WorkerIds, floor)}
 	case len(holders) == 0:
 		g.replica.start()

@@ -72,7 +72,8 @@ func (b *budget) release() {
 // memory.
 func (b *budget) examine(ctx context.Context, job string, need float64) (release func(), err error) {
 	if b.exceeds(4 * need) {
-		return nil, fmt.Errorf("the model needs about %.1f GB, but evaluating it may use at most a quarter of this worker's memory", need/1e9)
+		return nil, fmt.Errorf("the model is too large to evaluate on this worker. It needs about %.1f GB, and an evaluation may use "+
+			"at most a quarter of the worker's memory", need/1e9)
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()

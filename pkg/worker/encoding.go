@@ -49,7 +49,8 @@ func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 		return err
 	}
 	if first.Id == 0 {
-		s.log.Warn("dropped the data that this worker had prepared, because the leader found that one of the workers prepared it wrongly")
+		s.log.Warn("discarded the training data that this worker had preprocessed, because the leader found wrong results from one of " +
+			"the workers")
 		s.host.Forget()
 		return nil
 	}

@@ -69,7 +69,8 @@ func (e *exports) serve(ctx context.Context, want export, send func(*pb.StateChu
 	defer e.mu.RUnlock()
 	for e.encode == nil || e.offer != want {
 		if ctx.Err() != nil {
-			return fmt.Errorf("job %s: another worker asked for the training state (generation %d, %s), but this worker does not have it: %w",
+			return fmt.Errorf("job %s: cannot send the training state (generation %d, %s) to another worker, because this worker did "+
+				"not have that state before the request ended: %w",
 				want.job, want.generation, position{Epoch: int(want.epoch), Step: int(want.step)}, ctx.Err())
 		}
 		changed := e.changed

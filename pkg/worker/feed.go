@@ -102,7 +102,8 @@ func (g *feedGate) agreeOnSteps(ctx, softStop context.Context, step int) (save b
 		return false, err
 	}
 	if rank := slices.Index(all[3], 1); rank >= 0 && leaves == nil {
-		leaves = &brokenError{err: fmt.Errorf("worker %s is leaving the job at %s", g.members[rank].WorkerId, g.replica.at)}
+		leaves = &brokenError{err: fmt.Errorf("training was interrupted, because worker %s is leaving the job at %s",
+			g.members[rank].WorkerId, g.replica.at)}
 	}
 
 	g.loader.allow(int(all[0][0]))

@@ -60,7 +60,8 @@ type linkMeter struct {
 func (m linkMeter) Measure(ctx context.Context, r *pb.MeasureLinkRequest) (*pb.MeasureLinkResponse, error) {
 	// Require a machine certificate, because the caller chooses the address that this worker will dial.
 	if callerRole(ctx) != secure.Machine {
-		return nil, status.Error(codes.PermissionDenied, "the calling worker's certificate comes from a join token, so it may not ask another worker to measure the network")
+		return nil, status.Error(codes.PermissionDenied, "a worker that joined with a join token is not allowed to ask another worker "+
+			"to measure the network; that needs a machine certificate")
 	}
 	if r.To == nil {
 		return nil, status.Error(codes.InvalidArgument, "the request does not say to which worker the link should be measured")

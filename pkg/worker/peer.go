@@ -88,7 +88,8 @@ func (p *peerServer) FetchState(r *pb.FetchStateRequest, stream pb.Peer_FetchSta
 // which the caller chooses a job, and so the files that this worker reads. Only coordinators make those calls.
 func requireMachine(ctx context.Context) error {
 	if callerRole(ctx) != secure.Machine {
-		return status.Error(codes.PermissionDenied, "the calling worker's certificate comes from a join token, so it may not read the models of another worker")
+		return status.Error(codes.PermissionDenied, "a worker that joined with a join token is not allowed to read the models of "+
+			"another worker; that needs a machine certificate")
 	}
 	return nil
 }
@@ -115,7 +116,8 @@ func (p *peerServer) FetchModel(r *pb.FetchModelRequest, stream pb.Peer_FetchMod
 func (p *peerServer) Trace(_ context.Context, r *pb.TraceRequest) (*pb.TraceResponse, error) {
 	spans := p.times.Spans(r.GetJobId())
 	if len(spans) == 0 {
-		return nil, status.Error(codes.NotFound, "the worker has no trace of this job: it has not trained the job since its last start, or has trained another job afterwards")
+		return nil, status.Error(codes.NotFound, "the worker has no trace of this job. A worker keeps only the trace of the last job "+
+			"that it trained, and loses it when it restarts")
 	}
 	answer := &pb.TraceResponse{ClockStart: timestamppb.New(p.times.Start()), CpuWait: p.cpuWait.inJob()}
 	for _, s := range spans {

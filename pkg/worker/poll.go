@@ -75,7 +75,8 @@ func (g *generation) between(ctx, softStop context.Context) error {
 	p.ended = time.Now()
 	for rank, m := range g.members {
 		if leaves == nil && p.words[pollWords*rank+pollLeaves] != 0 {
-			leaves = &brokenError{err: fmt.Errorf("worker %s is leaving the job at %s", m.WorkerId, g.replica.at)}
+			leaves = &brokenError{err: fmt.Errorf("training was interrupted, because worker %s is leaving the job at %s",
+				m.WorkerId, g.replica.at)}
 		}
 	}
 	return leaves

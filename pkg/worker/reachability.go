@@ -38,7 +38,8 @@ func (w *worker) checked(r *pb.Reachability) {
 	case r.Problem == "":
 		w.config.Log.Info("this worker is reachable", address)
 	default:
-		w.config.Log.Warn("this worker is unreachable from other machines, so it trains over connections that it opens itself; to allow direct connections, open its port or correct --advertise",
+		w.config.Log.Warn("this worker is unreachable from other machines. It can still train, using only outgoing connections. To "+
+			"allow incoming connections, open its port or correct --advertise",
 			address, zap.String("problem", r.Problem))
 	}
 }

@@ -29,7 +29,8 @@ func chain(holders, behind []int, rank int) (source int, copied bool) {
 	return source, i+len(holders) < len(all)
 }
 
-var errRelayEnded = errors.New("this worker cannot forward the training state to another worker, because it has stopped receiving that state itself")
+var errRelayEnded = errors.New("this worker cannot forward the training state to another worker, because its own download of that " +
+	"state has stopped")
 
 // relay forwards a training state to the next rank while this worker is still downloading it. A slow receiver slows the
 // download, but a failed receiver does not make the download fail.

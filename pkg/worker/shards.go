@@ -104,7 +104,8 @@ func (s *jobShards) advise(err error) error {
 	if !s.preshuffleHelps || !errors.Is(err, shardcache.ErrTooSmall) {
 		return err
 	}
-	return fmt.Errorf("%w. Alternatively, use %s, so that a worker caches only part of its data at a time; that changes the order of the records, and so the model's hash", err, remedy.SetInEdition("preshuffle", true, 11))
+	return fmt.Errorf("%w. Alternatively, use %s. A worker then caches only some of its data at a time. This changes the order of the "+
+		"records, so the trained weights will differ", err, remedy.SetInEdition("preshuffle", true, 11))
 }
 
 // rebuildShards recreates the job's shards from its raw data files, and stores them in this worker's dataset cache. It

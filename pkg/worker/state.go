@@ -79,7 +79,8 @@ func recordOf(t *task, s *checkpoint.State) (rec record, err error) {
 		return rec, fmt.Errorf("the saved training state is damaged: its metadata cannot be read: %w", err)
 	}
 	if s.Cursor.Epoch > math.MaxInt32 || s.Cursor.Step > math.MaxInt32 || min(rec.Attempt, rec.Edition) < 0 || max(rec.Attempt, rec.Edition) > math.MaxInt32 {
-		return rec, fmt.Errorf("the saved training state is damaged: it has the impossible position %v, attempt %d, edition %d", s.Cursor, rec.Attempt, rec.Edition)
+		return rec, fmt.Errorf("the saved training state is damaged: its metadata contain a number that is out of range (position %v, "+
+			"attempt %d, edition %d)", s.Cursor, rec.Attempt, rec.Edition)
 	}
 	return rec, nil
 }

@@ -149,7 +149,9 @@ func (s *stepper) update(steps int) (nn.Outcome, error) {
 	}
 	if _, err = s.attempts(steps, true); err == nil {
 		s.replica.held = false // Discard the training state, because the faulty first attempt may have corrupted it.
-		err = fmt.Errorf("silent data corruption: the step at %s gave NaN or infinity, but a finite result when it was repeated, so one of these machines sometimes computes wrong results: %s. Resume the job from its checkpoint, or submit it with %s to find the machine", s.replica.at, names(s.members), remedy.Set("workers.verify", 1))
+		err = fmt.Errorf("silent data corruption: the step at %s first gave NaN or infinity, and then a finite result when it was "+
+			"repeated. One of these machines sometimes computes wrong results: %s. Resume the job from its checkpoint. To find the "+
+			"faulty machine, submit the job with %s", s.replica.at, names(s.members), remedy.Set("workers.verify", 1))
 	}
 	return outcome, err
 }

@@ -183,7 +183,9 @@ func (g *generation) awaitClient(ctx, softStop context.Context, result *pb.Epoch
 	if err := g.synced(ctx); err != nil {
 		return false, err
 	}
-	return false, fmt.Errorf("after step %d, the job waited for your callback, but nothing was heard from it for %s. Either your program has ended or lost its connection, or the leader cannot reach worker %s (see the leader's log). `lockstep resume` continues the job without the callback",
+	return false, fmt.Errorf("the job stopped after step %d, because your program's callback did not answer for %s. Check that your "+
+		"program is still running and connected, and that the leader can reach worker %s (see the leader's log). To continue the job "+
+		"without the callback, run `lockstep resume`",
 		result.GlobalStep, maxClientSilence, g.members[0].WorkerId)
 }
 
@@ -205,7 +207,8 @@ func (g *generation) shareDecision(ctx, softStop context.Context) (word uint64, 
 		return undecided, err
 	}
 	if rank := slices.Index(all[0], rankLeaves); rank >= 0 && leaves == nil {
-		leaves = &brokenError{err: fmt.Errorf("worker %s is leaving the job at %s", g.members[rank].WorkerId, g.replica.at)}
+		leaves = &brokenError{err: fmt.Errorf("training was interrupted, because worker %s is leaving the job at %s",
+			g.members[rank].WorkerId, g.replica.at)}
 	}
 	return all[0][0], leaves
 }

@@ -81,7 +81,9 @@ func explainDroppedUpload(err error) error {
 	if !errors.Is(err, blobstore.ErrAbsent) {
 		return err
 	}
-	return fmt.Errorf("building the model from its checkpoint needs files that were uploaded with the job, such as its pretrained weights, and the cluster no longer has them; upload the same files again, for example by submitting the job again, and then repeat the download: %w", err)
+	return fmt.Errorf("cannot build the model from its checkpoint, because the cluster no longer has the files that were uploaded with "+
+		"the job, such as its pretrained weights (%w). Upload the same files again, for example by submitting the job again, and then "+
+		"repeat the download", err)
 }
 
 // readCheckpoint reads the checkpoint that an assignment names from this worker's disk, or else from its durable copy.

@@ -60,7 +60,7 @@ func TestOnlyMachinesReadModels(t *testing.T) {
 
 func TestDroppedUploadIsExplained(t *testing.T) {
 	for cause, explained := range map[error]bool{blobstore.ErrAbsent: true, context.Canceled: false} {
-		if err := explainDroppedUpload(local("data: %w", cause)); strings.Contains(err.Error(), "upload the same files again") != explained {
+		if err := explainDroppedUpload(local("data: %w", cause)); strings.Contains(err.Error(), "Upload the same files again") != explained {
 			t.Errorf("%v: got %v", cause, err)
 		}
 	}

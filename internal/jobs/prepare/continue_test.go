@@ -233,12 +233,12 @@ func TestContinueRefuses(t *testing.T) {
 func TestContinueDamaged(t *testing.T) {
 	numbers := `{"name":"size","type":"number","scale":2}`
 	for _, c := range []struct{ input, fit, want string }{
-		{`{`, `{}`, "old.safetensors: is damaged: unexpected end"},
+		{`{`, `{}`, "old.safetensors: the model file is damaged"},
 		{`{}`, `{}`, ""},
 		{`{"shape":[]}`, `{"classes":["a"]}`, ""},
 		{`{"shape":[0]}`, `{"classes":["a","a","b"]}`, "old.safetensors has 3 classes, which the new model keeps; give the last layer 3 outputs"},
 		{`{"shape":[-5],"tokens":-1,"target":{"kind":"class","classes":-3}}`, `{"vocabulary":["x"]}`, ""},
-		{`{"shape":[3]}`, `{"columns":[{"name":"size","type":"number"}]}`, `is damaged: column "size" has the scale 0`},
+		{`{"shape":[3]}`, `{"columns":[{"name":"size","type":"number"}]}`, `column "size" the invalid scale 0`},
 		{`{"shape":[1000000000000,1000000000],"target":{"classes":1000000000000}}`, `{"columns":[` + numbers + `]}`, "the start weights were trained on the input columns size (number), but"},
 		{`{"shape":[3],"tokens":5,"target":{"shape":[7]}}`, `{"columns":[` + numbers + `,{"name":"town","type":"category","categories":["Ulm","Ulm",""]}],"vocabulary":[]}`, ""},
 	} {

@@ -21,7 +21,7 @@ func (net *network) featureMap() ([]*tap, error) {
 		}
 		return []*tap{{after: layers[i].Name}}, nil
 	}
-	return nil, errors.New("the network has no layer that outputs a feature map, such as conv2d")
+	return nil, errors.New("Grad-CAM needs a layer that outputs a feature map, such as conv2d, but this model has none")
 }
 
 // lastAttentionInput returns the index of the layer normalization that precedes the last attention layer, or -1. It is

@@ -126,15 +126,16 @@ func (e *export) checkBase(rest []nn.Tensor) error {
 		for _, b := range base {
 			own := frozen[slices.IndexFunc(frozen, func(t nn.Tensor) bool { return t.Name == b.Name })]
 			if !slices.Equal(own.Widen().F32, b.Widen().F32) {
-				return fmt.Errorf("the tensor %s differs from the one in the base model %s, so an adapter would give different results; "+
-					"if the job loaded it from start.weights or merged an adapter into it, export the whole model, otherwise correct --base", b.Name, name)
+				return fmt.Errorf("cannot export only the adapter, because the frozen tensor %s differs from the one in the base model "+
+					"%s. Check that --base names the right model. If the job used start.weights or merged another adapter, export the "+
+					"whole model instead", b.Name, name)
 			}
 		}
 		return nil
 	}
 	if e.entry.Base != "" {
-		return errors.New("the job started from an adapter, which it may have merged into the weights; to check that, " +
-			"name a folder with the base model in --base, or export the whole model")
+		return errors.New("cannot export only the adapter without a local copy of the base model. The job started from another " +
+			"adapter, which may have changed the base weights. Pass the base model's folder with --base, or export the whole model")
 	}
 	return nil
 }

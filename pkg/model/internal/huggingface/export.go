@@ -201,7 +201,7 @@ func (e *export) chooseClass() error {
 	case len(all) == 0:
 		return errors.New("the model was not fine-tuned from a pretrained model, so the transformers library has no architecture for it" + remedy)
 	case len(all) > 1 || len(e.Job.Net.Model) != len(all[0].Network.Layers):
-		return errors.New("the network has other layers besides the pretrained model, which a Hugging Face folder cannot express" + remedy)
+		return errors.New("the Hugging Face format cannot hold the layers that the job adds to the pretrained model" + remedy)
 	}
 	e.entry, e.net = e.Job.Pretrained[0], e.Job.Pretrained[0].Network
 	pooling, output := e.entry.Pooling, e.entry.Output
@@ -215,10 +215,12 @@ func (e *export) chooseClass() error {
 		e.task = "ForTokenClassification"
 	case e.net.Kind == pretrained.ImageModel:
 		if pooling != "" && pooling != e.net.Pooling || e.entry.Normalize && output == pretrained.Embedding {
-			return fmt.Errorf("in Python, a %s model supports only pooling: %s without normalize, but this model was trained with other settings%s", e.net.Family, e.net.Pooling, remedy)
+			return fmt.Errorf("the Hugging Face format supports a %s model only with pooling: %s and normalize: false. This model was "+
+				"trained with other settings%s", e.net.Family, e.net.Pooling, remedy)
 		}
 		if e.hasHead() && pooling != "" && e.net.Family == "dinov2" {
-			return errors.New("the dinov2 classifier of transformers also reads the mean of the patches, so it cannot reproduce this model's pooling" + remedy)
+			return errors.New("the Hugging Face format does not support this dinov2 classifier's pooling setting, because transformers " +
+				"always adds the mean of the patches to the classifier's input" + remedy)
 		}
 		if e.hasHead() {
 			e.task = "ForImageClassification"

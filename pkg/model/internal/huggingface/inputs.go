@@ -134,7 +134,8 @@ func (e *export) addPreprocessing() error {
 		images, ok, channels = table.Image, true, channels[0].Channels
 	}
 	if !ok {
-		return fmt.Errorf("the model reads data of the format %s, for which there is no image processor", e.Job.Data.Format)
+		return fmt.Errorf("cannot write the image preprocessing settings for Hugging Face, because the model was trained on data in "+
+			"the format %s, not on image files", e.Job.Data.Format)
 	}
 	var mean, std []float64
 	for _, c := range channels {
@@ -159,7 +160,8 @@ func (e *export) addPreprocessing() error {
 	case !e.isTimm() && !images.Stretch && square && side < 384:
 		maps.Copy(processor, object{"image_processor_type": "ConvNextImageProcessor", "size": object{"shortest_edge": side}, "crop_pct": crop})
 	default:
-		return fmt.Errorf("no image processor of this model's library can produce images of %d x %d with the job's stretch and crop_pct; export it as ONNX instead", images.Height, images.Width)
+		return fmt.Errorf("no Hugging Face image processor can reproduce how the job resizes and crops images (to %d x %d, with its "+
+			"stretch and crop_pct settings); export the model as ONNX instead", images.Height, images.Width)
 	}
 	e.addJSON("preprocessor_config.json", processor)
 	return nil

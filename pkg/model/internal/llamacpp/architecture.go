@@ -123,16 +123,18 @@ func (f *File) addArchitecture() error {
 			f.set("attention.layer_norm_epsilon", number(l.Fields["epsilon"]))
 		case "gelu", "gelu_tanh", "relu", "silu", "tanh":
 			if l.Kind != f.arch.activation {
-				return fmt.Errorf("the model has the activation %s, but llama.cpp's %s has %s", l.Kind, f.arch.name, f.arch.activation)
+				return fmt.Errorf("the model uses the activation function %s, but llama.cpp runs %s models only with %s",
+					l.Kind, f.arch.name, f.arch.activation)
 			}
 		}
 	}
 	at := slices.IndexFunc(layers, func(a attention) bool { return !a.linear })
 	if at < 0 {
-		return fmt.Errorf("llama.cpp's %s needs a layer of full attention, but the model's layer_types lists none", f.arch.name)
+		return fmt.Errorf("llama.cpp needs at least one full attention layer in a %s model, but this model's layer_types lists none",
+			f.arch.name)
 	}
 	if f.arch.name != "gpt2" && f.arch.name != "smollm3" && slices.ContainsFunc(layers, func(a attention) bool { return !a.linear && a.theta == 0 }) {
-		return fmt.Errorf("llama.cpp's %s needs rotary embeddings, but rope_theta of the model is 0", f.arch.name)
+		return fmt.Errorf("llama.cpp needs rotary embeddings in a %s model, but this model's rope_theta is 0", f.arch.name)
 	}
 	first, width := layers[at], layers[at].width
 	biased := slices.ContainsFunc(f.model.Tensors, func(t nn.Tensor) bool { return strings.HasSuffix(t.Name, "q_proj.bias") })
@@ -201,7 +203,8 @@ func phi3Positions(f *File, layers []attention) error {
 func smolLM3Positions(f *File, layers []attention) error {
 	for i, a := range layers {
 		if (a.theta == 0) != (i%4 == 3) {
-			return errors.New("llama.cpp's smollm3 omits rotary embeddings in exactly every fourth layer, but the model's no_rope_layers has a different pattern")
+			return errors.New("llama.cpp does not support this model's no_rope_layers. In a smollm3 model, exactly every fourth layer " +
+				"must omit rotary embeddings")
 		}
 	}
 	return plainPositions(f, layers)
@@ -219,10 +222,15 @@ func gemma3Positions(f *File, layers []attention) error {
 	f.note(ollamaWindow, layers[0].window)
 	for i, a := range layers {
 		switch full := i%pattern == pattern-1; {
-		case full != (a.window == 0), !full && (a.theta != localTheta || a.divisors != nil):
-			return errors.New("llama.cpp's gemma3 has full attention in every sixth layer and rope_theta 10000 in the others, but the model differs")
+		case full != (a.window == 0):
+			return errors.New("llama.cpp does not support this model's order of attention layers. " +
+				"A gemma3 model must have full attention in every sixth layer, and a sliding window in the others")
+		case !full && (a.theta != localTheta || a.divisors != nil):
+			return errors.New("llama.cpp does not support this model's rotary embeddings. " +
+				"The sliding-window layers of a gemma3 model must have rope_theta 10000, without scaling")
 		case math.Abs(a.scale-1/math.Sqrt(float64(scaledBy))) > 1e-9:
-			return fmt.Errorf("llama.cpp's gemma3 has query_pre_attn_scalar %d, but the model uses a different attention scale", scaledBy)
+			return fmt.Errorf("llama.cpp runs this gemma3 model only with query_pre_attn_scalar %d, but the model uses a different "+
+				"attention scale", scaledBy)
 		case a.divisors != nil && slices.Min(a.divisors) != slices.Max(a.divisors):
 			return errScaledRope
 		case a.divisors != nil:

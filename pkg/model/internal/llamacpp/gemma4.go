@@ -22,9 +22,13 @@ func gemma4Layers(f *File, layers []attention) error {
 	var kvHeads, inner []int32
 	for i, a := range layers {
 		like := map[bool]attention{true: local, false: full}[a.window > 0]
-		if local.window == 0 || a.width != like.width || a.kvHeads != like.kvHeads {
-			return errors.New("GGUF export of Gemma 4 needs a sliding window in the first layer, and the same heads in all layers of a type, " +
-				"but layer_types or per_layer_config of the model differs")
+		if local.window == 0 {
+			return errors.New("GGUF export of Gemma 4 needs a sliding window in the first layer, " +
+				"but this model's layer_types starts with full attention")
+		}
+		if a.width != like.width || a.kvHeads != like.kvHeads {
+			return errors.New("GGUF export of Gemma 4 does not support this model's layer_types or per_layer_config. " +
+				"All attention layers of the same type must have the same head size and the same number of key-value heads")
 		}
 		if f.shapeOf(fmt.Sprintf("blk.%d.attn_k.weight", i)) != nil {
 			own++
@@ -34,10 +38,10 @@ func gemma4Layers(f *File, layers []attention) error {
 	}
 	switch table := f.shapeOf("per_layer_token_embd.weight"); {
 	case own < len(layers) && (own < 2 || !slides[own-2] || slides[own-1]):
-		return errors.New("llama.cpp's gemma4 needs a sliding and then a full layer of attention just before the layers that reuse keys, " +
-			"but layer_types and num_kv_shared_layers of the model put other layers there")
+		return errors.New("llama.cpp does not support this gemma4 model's layer_types and num_kv_shared_layers. The last two layers " +
+			"with their own keys must be a sliding-window layer and then a full attention layer")
 	case table != nil && table[0] != f.size("vocab_size"):
-		return errors.New("llama.cpp's gemma4 needs vocab_size_per_layer_input and vocab_size to be equal")
+		return errors.New("llama.cpp does not support a gemma4 model whose vocab_size_per_layer_input differs from its vocab_size")
 	case local.divisors != nil, local.scale != 1, full.scale != 1:
 		return errScaledRope
 	}

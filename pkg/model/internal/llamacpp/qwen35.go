@@ -33,8 +33,8 @@ func qwen35Layers(f *File, layers []attention) error {
 	interval := 1 + slices.IndexFunc(layers, func(a attention) bool { return !a.linear })
 	for i, a := range layers {
 		if interval == 1 || a.linear == ((i+1)%interval == 0) {
-			return errors.New("llama.cpp's qwen35 has full attention at a fixed interval and linear attention in between, " +
-				"but the model's layer_types has a different pattern")
+			return errors.New("llama.cpp does not support this model's layer_types. A qwen35 model must have full attention at a fixed " +
+				"interval, and linear attention in between")
 		}
 	}
 	linear := layers[0]

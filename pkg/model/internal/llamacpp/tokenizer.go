@@ -138,7 +138,8 @@ func (f *File) addTokenizer() error {
 	}
 	name, known := preTokenizers()[strings.Join(steps, " ")]
 	if !known {
-		return fmt.Errorf("llama.cpp would split texts differently from the model's tokenizer, whose steps are %q", steps)
+		return fmt.Errorf("llama.cpp does not support this model's tokenizer, and would split texts differently (the tokenizer's steps "+
+			"are %q)", steps)
 	}
 	if name == "qwen35" {
 		f.note("Ollama 0.24 splits words at combining marks, as in Hindi or Thai, so such texts get different tokens there than in training and llama.cpp")
@@ -163,7 +164,8 @@ func (f *File) addSentencePiece(steps string, merges []merge) error {
 	case "Replace( ▁)", "Replace( ▁) Split( )", "Metaspace(never)":
 		f.metadata[prefix+"add_space_prefix"] = false
 	default:
-		return fmt.Errorf("llama.cpp would split texts differently from the model's tokenizer, whose steps are %q", steps)
+		return fmt.Errorf("llama.cpp does not support this model's tokenizer, and would split texts differently (the tokenizer's steps "+
+			"are %q)", steps)
 	}
 	if steps == "Metaspace(always)" || steps == "Metaspace(first)" {
 		f.note("llama.cpp and Ollama put a space before every text and after every special token, but this tokenizer does not always do so; " +

@@ -39,7 +39,8 @@ func modelSeries(job string) string { return job + ".model" }
 // the first checkpoint. Each worker uses a separate object name.
 func (b *bucket) try(ctx context.Context, worker string) {
 	if err := remote.Try(ctx, remote.Join(b.address, worker)); err != nil && ctx.Err() == nil {
-		b.log.Warn("cannot write to --copy-checkpoints: jobs would not survive the loss of all disks", zap.String("folder", b.address), zap.Error(err))
+		b.log.Warn("cannot write to the S3 folder given in --copy-checkpoints, so checkpoints are not backed up there; check the "+
+			"folder and the S3 credentials", zap.String("folder", b.address), zap.Error(err))
 	}
 }
 
