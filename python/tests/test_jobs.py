@@ -203,7 +203,7 @@ def test_warnings(client: lockstep.Client) -> None:
     [
         (job_for("train.csv", optimizer={"adam": {"lrr": 1}}), 'did you mean "lr"'),
         (job_for("train.csv", **{f"unknown_{n}": "x" * 200 for n in range(200)}), "unknown_0"),
-        (job_for("absent.csv"), "there is no .*absent.csv"),
+        (job_for("absent.csv"), "absent.csv does not exist"),
         (job_for("s3://bucket/train.csv"), "use `lockstep submit`"),
         (job_for(houses(20).drop(columns="price")), "price"),
         (job_for(houses(0)), "train"),

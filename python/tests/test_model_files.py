@@ -107,7 +107,7 @@ def test_pickles_of_release_0_5_load_unless_their_file_has_another_model() -> No
             assert "class" in model.predict(flats())
     pickle.loads(pickle_of_release(lockstep.Model, "small.safetensors", "lora.safetensors"))  # the hash is that of the whole model
     change("replaced")
-    with pytest.raises(lockstep.Error, match="contains another model"):
+    with pytest.raises(lockstep.Error, match="contains a different model"):
         pickle.loads(by_path)
 
 

@@ -25,7 +25,7 @@ def test_a_model_of_the_third_release_reads_durations_as_it_did(exported: bool) 
     records = pl.read_parquet("typed.parquet").head(len(want))
     in_pandas = pd.DataFrame(records.to_dict(as_series=False)).astype({"wait": "timedelta64[ns]"})
     for frame in (records, in_pandas):
-        with pytest.warns(UserWarning, match="'wait': its durations .* unit ns") as caught:
+        with pytest.warns(UserWarning, match="'wait': .*durations .* unit, ns") as caught:
             got = lockstep.predict(model, frame)
         assert list(got["value"]) == pytest.approx(want, rel=1e-4)
         assert {warning.filename for warning in caught} == {__file__}

@@ -120,7 +120,7 @@ def test_named_dataset_does_not_replace_a_frame() -> None:
 
     job = {"data": {"name": "houses", "train": pd.DataFrame({"y": [1]})}}
     with serving(Submit=submit) as client:
-        with pytest.raises(lockstep.InvalidJob, match="would not read the given train.csv"):
+        with pytest.raises(lockstep.InvalidJob, match="would ignore .*train.csv"):
             client.submit(job)
         client.submit(job, overrides={"data.train": "train.csv"})
     assert queued == [False, True]

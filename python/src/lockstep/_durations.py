@@ -32,9 +32,10 @@ def stored_durations(frame: Any, metadata: Mapping[str, str], overrides: Mapping
         else:
             frame = frame.with_columns(column.to_physical())
         warn(
-            f"column {name!r}: its durations are converted to numbers in the unit "
-            f"{column.dt.unit if pandas else column.dtype.time_unit}, as release 0.3 did. Make sure that the training data used "
-            "the same unit. If you train the model again, durations are always converted to seconds"
+            f"column {name!r}: this model expects durations in the unit of its training data, as models from lockstep 0.3 do. "
+            "Check that the training data also used this column's unit, "
+            f"{column.dt.unit if pandas else column.dtype.time_unit}. To avoid the problem, train the model again; new models "
+            "always convert durations to seconds"
         )
     return frame
 

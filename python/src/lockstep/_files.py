@@ -51,7 +51,10 @@ def _named(name: str, root: Path) -> Iterator[tuple[str, Path]]:
     name = name.replace("\\", "/")
     matches = [name] if (root / name).exists() else sorted(glob.glob(name, root_dir=root, recursive=True))
     if not matches:
-        raise InvalidJob(f"the job names {name}, but there is no {root / name}; if the files are on the cluster's machines, pass upload=False")
+        raise InvalidJob(
+            f"cannot upload {name}, because {root / name} does not exist on this machine; if the files are on the cluster's "
+            "machines, pass upload=False"
+        )
     for match in matches:
         yield from _below(match, root / match)
 
@@ -105,8 +108,8 @@ def _check_complete(repo: str, folder: Path) -> None:
         hf_hub_download(repo, "modules.json", revision=commit)
     except errors.LocalEntryNotFoundError:
         raise OSError(
-            "the cached copy of the model may be incomplete, because it lacks modules.json; connect to the Hugging Face Hub, or "
-            f"give the folder {folder} as the model to use it as it is"
+            "the cached copy of the model may be incomplete, because it lacks modules.json. Connect to the Hugging Face Hub to "
+            f"complete it. To use the cached copy anyway, give its folder as the model: {folder}"
         ) from None
     except errors.EntryNotFoundError:
         pass

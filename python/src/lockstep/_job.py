@@ -143,8 +143,8 @@ class Job:
                 ).job.weights_sha256
             if not want:
                 raise FailedPrecondition(
-                    f"{self.id} is no longer finished, because the cluster went back to an earlier state, as it does when a "
-                    "backup is restored; download the model once the job has succeeded again"
+                    f"cannot download the model of {self.id}: the cluster was rolled back to before the job finished, for "
+                    "example because a backup was restored. Wait until the job has succeeded again, and repeat the download"
                 )
             if got != want:
                 raise Error(f"the model of {self.id} arrived damaged, with sha256 {got} instead of {want}; download it again")

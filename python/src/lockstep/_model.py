@@ -78,7 +78,10 @@ class Model:
         """Complete a pickle that may hold only a path, as those of release 0.5 do."""
         vars(self).update(results)
         if self._snapshot and self.weights_sha256 and self._snapshot.sha256() != self.weights_sha256:
-            raise Error(f"the pickled model holds only the path {self._path}, and that file now contains another model; restore the file with the hash {self.weights_sha256}")
+            raise Error(
+                f"cannot unpickle the model, because its file {self._path} now contains a different model. Restore the original "
+                f"file, whose SHA-256 is {self.weights_sha256}"
+            )
 
     @overload
     def predict[F: DataFrame](self, records: F, **options: Any) -> F: ...

@@ -111,7 +111,10 @@ class Snapshot:
             with suppress(OSError):  # as when another machine has removed it from NFS
                 if _same(os.fstat(self._file.fileno()) if self._file else self._path.stat(), self._stat):
                     return
-            raise Error(f"{self._path} has changed since the model was opened, and was too large to keep a copy of; open it again")
+            raise Error(
+                f"{self._path} has changed since the model was opened, and the model was too large for lockstep to keep a copy. "
+                "Open the file again"
+            )
 
         check()
         yield

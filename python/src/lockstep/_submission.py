@@ -95,7 +95,10 @@ class Submission:
                 raise Error("the cluster runs an older release, which does not accept uploads from this client; upgrade the cluster") from None
         request.validate_only = validate_only
         if unread := [name for name in (frames if paths else given) if name not in paths]:
-            raise InvalidJob(f"the job uses a named dataset, so it would not read the given {', '.join(unread)}; remove data.name to upload data")
+            raise InvalidJob(
+                f"the job would ignore the data that you passed ({', '.join(unread)}), because data.name selects a dataset on "
+                "the cluster; remove data.name to upload your data"
+            )
         with scratch() as folder:
             announcement = Announcement()
             with announcement.running(connection, request):

@@ -182,7 +182,10 @@ def _job(data: Any, overrides: Mapping[str, Any], flags: Mapping[str, Any], scra
     encoder, categorical, images = Encoder(), [], []
     if is_frame(data):
         if flags.get("data_root") is not None:
-            raise TypeError("data_root: cannot be used with a DataFrame, because relative paths then start at the working directory; use absolute paths instead")
+            raise TypeError(
+                "data_root cannot be used when data is a DataFrame. Remove data_root, and give paths that are absolute or "
+                "relative to the working directory"
+            )
         # The job names its files relative to scratch, so it is the same job in the next call, which finds its checkpoint.
         overrides, flags = _absolute(overrides), {**_absolute(flags), "data_root": scratch}
         images = _image_columns(data := collected(data), overrides, flags)

@@ -23,8 +23,8 @@ import lockstep.torch
 pytestmark = pytest.mark.filterwarnings(
     "ignore:scale",
     "ignore:the scaling plan keeps",
-    "ignore:the plan has",
-    "error:.*lacks its evaluations",
+    "ignore:adjust has changed the training",
+    "error:.*lacks the evaluation results",
     "error:.*has asked to stop",
 )
 
@@ -155,9 +155,9 @@ def test_an_interrupted_trainer_follows_a_plan(data: type[Fixed]) -> None:
     interrupted = trainer.state.global_step
     trainer = trainer_of(data())
     for checkpoint in (True, f"ours/checkpoint-{2 * evaluate}"):
-        with pytest.raises(lockstep.InvalidJob, match=r"checkpoint-\d+ is from a plan with adjust.*without resume_from_checkpoint"):
+        with pytest.raises(lockstep.InvalidJob, match=r"checkpoint-\d+.*used adjust.*without resume_from_checkpoint"):
             lockstep.torch.fit(trainer, resume_from_checkpoint=checkpoint, **PLAN)
-    with pytest.warns(UserWarning, match=f"the plan has .* in place of the Trainer's {STEPS} steps"):
+    with pytest.warns(UserWarning, match=f"adjust has changed .* in place of the Trainer's {STEPS} steps"):
         model = lockstep.torch.fit(trainer, checkpoint_dir="checkpoints", **PLAN)
 
     loop = Loop(trainer.model, model.notes, data(), falling)
@@ -208,7 +208,7 @@ class Growing(Fed):
         return record | {"x": record["x"].repeat(1 + (self.epoch > 19), 1)}
 
 
-@pytest.mark.filterwarnings("ignore:adjust applies only to the first job")
+@pytest.mark.filterwarnings("ignore:adjust has no effect from now on")
 def test_a_trainer_counts_its_own_steps_in_a_further_job() -> None:
     trainer = trainer_of(Growing(), save_steps=540)
     lockstep.torch.fit(trainer, **PLAN)

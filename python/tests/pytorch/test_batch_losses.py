@@ -147,7 +147,7 @@ def loss_of(job: Path) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("name", CASES)
-@pytest.mark.filterwarnings("error:the job differs")
+@pytest.mark.filterwarnings("error:the job computes different gradients")
 def test_gradients(name: str) -> None:
     module, loss, sizes = CASES[name]
     job = lockstep.torch.save("job", **arguments(module(), loss, 2 * BATCH if "fixed" in name else BATCH + 3))

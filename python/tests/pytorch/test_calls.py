@@ -268,7 +268,7 @@ def test_upgrade_of_the_program_without_the_package(plain_cluster: Cluster) -> N
 
 
 @previous
-@pytest.mark.filterwarnings("ignore:the epochs are written ahead", "ignore:scale")
+@pytest.mark.filterwarnings("ignore:fit saves the data of the epochs to disk", "ignore:scale")
 @pytest.mark.parametrize("plan", [{}, {"machines": 2}])
 @pytest.mark.parametrize("local", [True, False])
 def test_upgrade_of_the_package(local: bool, plan: dict[str, int], plain_cluster: Cluster) -> None:

@@ -44,7 +44,7 @@ def test_the_state_is_named(kind: type[nn.RNNBase], first: Tensor | None, sizes:
         return loss
 
     module, hidden = Recurrent(kind), first
-    with refused("the step carries hidden from one batch to the next.*from zeros.*self.rnn"):
+    with refused("carries hidden .*from zeros.*self.rnn"):
         save(module, step, sizes)
     assert hidden is first
 
@@ -56,7 +56,7 @@ def test_a_state_in_the_module_is_named() -> None:
 
     module = Recurrent()
     module.memory = None
-    with refused("the step carries module.memory from one batch"):
+    with refused("carries module.memory"):
         save(module, step, [4, 4])
 
 

@@ -118,14 +118,14 @@ def staged(script: Script, read: Callable[[Tensor], object]) -> Callable[[Batch]
     return step
 
 
-@pytest.mark.filterwarnings("ignore:workers run no Python")
+@pytest.mark.filterwarnings("ignore:.*will not run during the training")
 def test_a_flag_that_a_function_stores() -> None:
     script = Script()
-    with refused("depends on the data.*loss.item.*phase.gentle"):
+    with refused("converts a tensor to a Python value.*loss.item.*phase.gentle"):
         script.save(step=staged(script, lambda loss: loss.item() < 1))
 
 
-@pytest.mark.filterwarnings("ignore:workers run no Python")
+@pytest.mark.filterwarnings("ignore:.*will not run during the training")
 def test_what_shows_only_at_the_end_keeps_the_weights() -> None:
     script, plain = Script(), Script()
     with pytest.raises(lockstep.Error, match="(?s)before step 12.*phase.gentle") as error:
@@ -227,7 +227,7 @@ class LayerDrop(nn.Linear):
 
 
 def test_layer_drop_and_its_remedy() -> None:
-    with refused("a random number decides.*layerdrop=0.*torch.rand"):
+    with refused("random number to choose.*layerdrop=0.*torch.rand"):
         Script(LayerDrop(0.1)).save()
     Script(LayerDrop(0.0)).save()
 
@@ -241,7 +241,7 @@ def test_targets_of_different_lengths() -> None:
         return (script.module(batch["x"]) - marks).square().mean()
 
     script = Script()
-    with refused("'targets'.*pad targets.*torch.cat"):
+    with refused("'targets'.*add a mask.*torch.cat"):
         script.save(data=DataLoader(range(64), 16, collate_fn=collate), step=step)
 
 

@@ -163,9 +163,9 @@ def test_a_scheduler_that_is_stepped_twice_stops_the_training() -> None:
 def test_warnings() -> None:
     with pytest.warns(Warning, match=r"epoch.stop\(\)"):
         call(lambda _: True)
-    with pytest.warns(Warning, match="changed 0.weight.*returned model does not"):
+    with pytest.warns(Warning, match="changed 0.weight.*fit returns does not"):
         call(lambda s: s.module[0].weight.data.clamp_(0, 1), 4)
-    with pytest.warns(Warning, match="cannot be checked"):
+    with pytest.warns(Warning, match="could not check .*the loss"):
         call(lambda s: setattr(s.module[2], "forward", None))
 
 

@@ -306,7 +306,7 @@ def test_spawned_workers() -> None:
 def test_a_constant_that_changes_late_is_refused() -> None:
     module = nn.Linear(3, 1)
     batches = ({"x": X, "factor": 1 + (i > 40)} for i in range(50))
-    with pytest.raises(lockstep.InvalidJob, match="the step reads batch..factor"):
+    with pytest.raises(lockstep.InvalidJob, match="step reads batch..factor"):
         fit(batches, lambda: module, loss=None, step=lambda batch: module(batch["x"]).mean() * batch["factor"], steps=50, **LOCAL)
 
 

@@ -161,7 +161,7 @@ def test_a_job_with_draws_does_not_keep_the_next_call_from_feeding(plain_cluster
             recwarn.clear()
             with pytest.raises(KeyboardInterrupt):
                 fit(D.DataLoader(Noisy(), 4), lambda: nn.Sequential(nn.Linear(3, 2)), **options, **more)
-        return any("written ahead to disk" in str(w.message) for w in recwarn)
+        return any("saves the data of the epochs to disk" in str(w.message) for w in recwarn)
 
     assert not writes_ahead(draws=2)
     assert writes_ahead(overrides={"version": "0.8"})

@@ -130,7 +130,7 @@ def test_a_dataset_with_its_own_generator_is_read_again() -> None:
         want = program.ask(60, 0)
     with fed(D.DataLoader(Noisy(random.Random(1).random), 4), epochs=10) as program:
         assert program.ask(60, 55) == want[55:]
-        with pytest.raises(lockstep.Error, match="cannot be rewound"):
+        with pytest.raises(lockstep.Error, match="loader cannot go back"):
             program.ask(60, 40)
 
 
@@ -141,7 +141,7 @@ def test_a_bookmark_that_misleads_is_dropped() -> None:
 
     with fed(loader(), epochs=20) as program:
         want = program.ask(120, 0)
-    with fed(loader(), epochs=20) as program, pytest.raises(lockstep.Error, match="run the script again"):
+    with fed(loader(), epochs=20) as program, pytest.raises(lockstep.Error, match="different batch.*Run the script again"):
         program.ask(120, 115)
     with fed(loader(), epochs=20) as program:
         assert program.ask(120, 115) == want[115:]
@@ -353,5 +353,5 @@ def test_calls_that_are_not_fed(monkeypatch: pytest.MonkeyPatch) -> None:
         assert ("feed" in order(iter([X] * 6), steps_per_epoch=3, **given)) == (given not in adjusting)
 
     monkeypatch.setattr(_reading, "_DRAWN_BYTES", 1)
-    with pytest.warns(UserWarning, match="only 1 of the 2 epochs are drawn.*Without the override local_steps"):
+    with pytest.warns(UserWarning, match="only 1 of the 2 epochs.*Without the override local_steps"):
         order(overrides={"local_steps": 4})

@@ -149,7 +149,7 @@ def test_a_step_sees_only_true_values() -> None:
     running_loss, calls, labels = 0.0, 0, list[int]()
     module = nn.Sequential(nn.Flatten(), nn.Linear(16, 2))
     nn.init.zeros_(module[1].weight), nn.init.zeros_(module[1].bias)
-    with open("log", "w") as log, pytest.warns(UserWarning, match="each call changes .*running_loss.*sample of 8 records.*train_loss"):
+    with open("log", "w") as log, pytest.warns(UserWarning, match="running_loss.*not be updated.* 8 records.*train_loss"):
         lockstep.torch.save("job", module, DataLoader(TensorDataset(X, Y), 8), step=step, optimizer=torch.optim.SGD(module.parameters()), epochs=9)
 
     assert (round(running_loss, 4), calls, len(labels), set(labels)) == (0.6931, 1, 8, {0, 1})  # of one true call
@@ -183,7 +183,7 @@ def test_what_only_serves_an_evaluation_keeps_the_hash() -> None:
         script.on_epoch = lambda _: evaluates and (script.module.eval(), script.body.eval(), loaders.update(present=[(X, 1 - Y)]))
         return script.fit().weights_sha256
 
-    with pytest.warns(UserWarning, match="another variable still refers to the data"), pytest.warns(UserWarning, match="submodule trains as before"):
+    with pytest.warns(UserWarning, match="original data, because another variable"), pytest.warns(UserWarning, match="submodule .*fit ignores that"):
         assert train(True) == train(False)
 
 
@@ -195,7 +195,7 @@ def test_an_error_restores_a_frozen_tensor() -> None:
     assert script.weights().equal(first)
 
 
-@pytest.mark.filterwarnings("ignore:each call changes")
+@pytest.mark.filterwarnings("ignore:.*will not be updated during the training")
 def test_a_trial_that_needs_a_file_or_a_random_flag_is_named() -> None:
     def step(batch: Any) -> Tensor:
         state["calls"] += 1
@@ -253,13 +253,13 @@ def test_a_forgotten_scheduler_is_named(name: str) -> None:
     script = Script(RECIPES["checkpoints"])
     forgotten, script.scheduler = script.scheduler, None
     callbacks = {"on_epoch": None, name: lambda _: forgotten.state_dict()} | ({"on_step_every": 9} if name == "on_step" else {})
-    with pytest.warns(UserWarning, match="StepLR, which no callback has stepped"):
+    with pytest.warns(UserWarning, match="StepLR scheduler has had no effect"):
         script.fit(**callbacks)
 
 
 def test_a_new_hook_is_named() -> None:
     script = Script(RECIPES["validation"])
-    with pytest.warns(UserWarning, match="given module.1.weight a hook"):
+    with pytest.warns(UserWarning, match="hook on module.1.weight"):
         script.fit(at(1, lambda: script.head.weight.register_hook(torch.zeros_like)), epochs=2)
 
 
@@ -297,11 +297,11 @@ def test_a_call_that_lacks_the_variables_of_its_job_warns() -> None:
         Script(RECIPES["validation"]).fit(lambda e: seen.append(e.number) or at(3, interrupt)(e), checkpoint_dir="store")
     (note,) = Path("store").glob("*.note")
     note.unlink()
-    with pytest.warns(UserWarning, match="joined its job after epoch 3, but this machine has no saved state"):
+    with pytest.warns(UserWarning, match="after epoch 3.*no saved state"):
         Script(RECIPES["validation"]).fit(lambda e: seen.append(e.number), checkpoint_dir="store")
 
 
-@pytest.mark.filterwarnings("error:this call has joined")
+@pytest.mark.filterwarnings("error:.*no saved state of your callbacks")
 def test_a_call_whose_callbacks_had_changed_nothing_lacks_nothing() -> None:
     with pytest.raises(ZeroDivisionError):
         Script(RECIPES["validation"]).fit(lambda e: 1 / (e.number - 2), checkpoint_dir="store")
@@ -309,7 +309,7 @@ def test_a_call_whose_callbacks_had_changed_nothing_lacks_nothing() -> None:
     assert not os.listdir("store") and script.optimizer.param_groups[0]["lr"] < 0.1
 
 
-@pytest.mark.filterwarnings("ignore:each call changes")
+@pytest.mark.filterwarnings("ignore:.*will not be updated during the training")
 def test_a_step_that_differs_without_its_file_is_not_refused() -> None:
     def step(batch: Any) -> Tensor:
         factor = 1.0
@@ -324,7 +324,7 @@ def test_a_step_that_differs_without_its_file_is_not_refused() -> None:
         lockstep.torch.save("job", script.module, script.loader, step=step, optimizer=script.optimizer, epochs=2)
 
 
-@pytest.mark.filterwarnings("ignore:each call changes")
+@pytest.mark.filterwarnings("ignore:.*will not be updated during the training")
 @pytest.mark.parametrize("first", [np.int64(0), np.array(0), []], ids=["NumPy", "array", "list"])
 def test_any_counter_that_the_loss_follows_is_refused(first: Any) -> None:
     def step(batch: Any) -> Tensor:
@@ -332,7 +332,7 @@ def test_any_counter_that_the_loss_follows_is_refused(first: Any) -> None:
         return script.step(batch) * (2 if max(np.sum(state["calls"]), np.size(state["calls"])) > 50 else 1)
 
     script, state = Script(RECIPES["validation"]), {"calls": first}
-    with pytest.raises(lockstep.InvalidJob, match="changes with the step"):
+    with pytest.raises(lockstep.InvalidJob, match="changes during the training"):
         lockstep.torch.save("job", script.module, script.loader, step=step, optimizer=script.optimizer, epochs=20)
 
 

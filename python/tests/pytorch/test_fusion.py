@@ -154,7 +154,7 @@ def test_call_of_release_07_continues_with_its_layers(monkeypatch: pytest.Monkey
     file.write_text(json.dumps(record))
 
     assert_fused(saved(Decoder()))
-    with pytest.warns(UserWarning, match="earlier release left a checkpoint"):
+    with pytest.warns(UserWarning, match="checkpoint of an earlier release"):
         assert "continuing the interrupted" in fit().notes
 
 

@@ -56,7 +56,7 @@ def test_step_that_collects_its_losses(method: str) -> None:
         return loss
 
     losses: list[Any] = []
-    with pytest.warns(UserWarning, match="each call changes losses,"):
+    with pytest.warns(UserWarning, match="^losses(, .*)? will not be updated"):
         save(module := nn.Linear(3, 1), step=step)
 
 
@@ -89,7 +89,7 @@ def test_counter_behind_a_partial() -> None:
         state["it"] += 1
         return module(x).mean() * (1 if state["it"] < 1000 else 2)
 
-    with pytest.warns(UserWarning, match="each call changes .*'it'"):
+    with pytest.warns(UserWarning, match="'it'.* will not be updated"):
         save(module := nn.Linear(3, 1), step=partial(step, {"it": 0}))
 
 
@@ -103,7 +103,7 @@ def test_parts_that_are_not_trained_stay_in_eval_mode() -> None:
     teacher, backbone = (nn.Sequential(nn.Linear(3, 3), nn.Dropout()).eval() for _ in range(2))
     module = nn.Sequential(backbone, teacher, head := nn.Linear(3, 3))
     optimizer, step = torch.optim.SGD(module[1:].parameters()), lambda x: (head(backbone(x)) * teacher(x).detach()).mean()
-    with pytest.warns(UserWarning, match="stays without dropout"):
+    with pytest.warns(UserWarning, match="dropout stays off"):
         assert "dropout" not in save(module, optimizer=optimizer, step=step)
 
 
@@ -117,9 +117,9 @@ def test_part_of_an_epoch_and_a_second_call() -> None:
 
 def test_settings_that_bypass_the_recipe() -> None:
     optimizer = (call := arguments(nn.Linear(3, 1)))["optimizer"]
-    with pytest.raises(lockstep.InvalidJob, match="clip_norm: the override"):
+    with pytest.raises(lockstep.InvalidJob, match="clip_norm would be ignored.*override"):
         lockstep.torch.fit(**call, clip_norm=1, overrides={"optimizer": {"sgd": {"lr": 0.1}}})
-    with pytest.raises(lockstep.InvalidJob, match="with epochs, the steps"):
+    with pytest.raises(lockstep.InvalidJob, match="epochs cannot be combined with scheduler"):
         lockstep.torch.fit(**call, scheduler=lr.StepLR(optimizer, 1), set="epochs=5")
     with pytest.warns(UserWarning, match="made for 8 steps"):
         Schedule(optimizer, lr.OneCycleLR(optimizer, 0.1, 8), "batch", steps=4)

@@ -17,7 +17,7 @@ from torch import Tensor
 
 from lockstep.torch._compare import _isolation
 
-pytestmark = pytest.mark.filterwarnings("ignore:each call changes", "error:fit could not check")
+pytestmark = pytest.mark.filterwarnings("ignore:.*will not be updated during the training", "error:fit could not check")
 
 
 class Counting(Script):
@@ -77,7 +77,7 @@ def crash_forks(monkeypatch: pytest.MonkeyPatch, numbers: range) -> None:
 @pytest.mark.usefixtures("many_files")
 def test_many_open_files() -> None:
     assert Counting(1.0).fit().metrics["train_loss"] < 1
-    with refused("changes with the step"):
+    with refused("changes during the training"):
         Counting(2.0).save()
 
 
@@ -92,7 +92,7 @@ def test_a_failing_fork_gives_a_warning(monkeypatch: pytest.MonkeyPatch) -> None
 
 def test_a_crashed_trial_is_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
     crash_forks(monkeypatch, range(0, 1000, 2))
-    with refused("changes with the step"):
+    with refused("changes during the training"):
         Counting(2.0).save()
     Counting(1.0).save()
     assert Path("job/job.yaml").exists()
@@ -100,7 +100,7 @@ def test_a_crashed_trial_is_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_trial_that_always_crashes_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     crash_forks(monkeypatch, range(1, 1000))  # the first process runs the step without made-up values
-    with refused("the step crashes its process"):
+    with refused("step crashed"):
         Counting(2.0).save()
 
 

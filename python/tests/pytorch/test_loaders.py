@@ -100,7 +100,7 @@ def test_draws_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     assert read(loader, draws=3).train.records == 66
     assert read((X + i for i in count()), 9, period=1).order["draws"] == 9
     finite = D.DataLoader(X, 2)
-    with pytest.warns(UserWarning, match="of the 500 epochs are drawn"):
+    with pytest.warns(UserWarning, match="of the 500 epochs from the loader"):
         assert len(finite) <= read(finite, None, 500, period=1).order["draws"] < 500
     with pytest.warns(UserWarning, match="first 4 records"):
         read(finite, None, 500, period=1, draws=2)
@@ -212,7 +212,7 @@ def nested(records: list[Any]) -> Any:
 def test_nested_batches_with_other_fields() -> None:
     loader = D.DataLoader(Jittered(), 5, shuffle=True, collate_fn=nested)
     for step in (lambda m, b: m(b.views[0].T).mean() * b.draw, lambda m, b: m(b.views[0].T).sum() / len(b.files)):
-        with pytest.raises(lockstep.InvalidJob, match="the step reads batch..(draw|files)"):
+        with pytest.raises(lockstep.InvalidJob, match="step reads batch..(draw|files)"):
             lockstep.torch.save("job", data=loader, **arguments(nn.Linear(3, 1), step))
     follows_the_loop(
         nn.Linear(3, 1), loader, lambda m, b: F.mse_loss(m(b.views[0].T + b.views[1]["twice"])[:, 0], b.y * b.factor)

@@ -89,7 +89,7 @@ def test_tensors_in_other_forms_come_back() -> None:
     with pytest.warns(UserWarning, match="tower.0 is called several times"):
         model = lockstep.torch.fit(**case.arguments())
     assert_follows(case, start, siamese())
-    with pytest.warns(UserWarning, match="1 parameters are not in the model.*unused"):
+    with pytest.warns(UserWarning, match="1 parameters .*unused.*not loaded"):
         lockstep.torch.load(siamese().module, model)
 
 

@@ -101,7 +101,7 @@ def test_a_function_warns_of_groups_with_different_rates() -> None:
         script.save(optimizer=optimizer, scheduler=lambda step: 0.1)
 
 
-@pytest.mark.filterwarnings("ignore:each call changes")
+@pytest.mark.filterwarnings("ignore:.*will not be updated during the training")
 @pytest.mark.parametrize("first", [1, 10], ids=["at once", "late"])
 def test_a_step_that_sets_the_rate_is_refused(first: int) -> None:
     def step(batch: Batch) -> Tensor:
@@ -170,7 +170,7 @@ def test_a_step_that_sets_the_rate_in_one_later_call_is_refused(name: str) -> No
         manual.script.save(step=getattr(manual, name))
 
 
-@pytest.mark.filterwarnings("ignore:each call changes")
+@pytest.mark.filterwarnings("ignore:.*will not be updated during the training")
 def test_a_step_may_log_the_rate_beside_methods_that_set_it() -> None:
     manual, want = Manual(), Script()
     loop(want, [0.1] * 12)
@@ -186,7 +186,7 @@ def test_the_warning_about_a_counter_mentions_the_rate() -> None:
         return script.loss(batch)
 
     script, count = Script(), 0
-    with pytest.warns(UserWarning, match="each call changes count.*learning rate.*scheduler="):
+    with pytest.warns(UserWarning, match="^count.*not be updated.*learning rate.*scheduler="):
         script.save(step=step)
 
 

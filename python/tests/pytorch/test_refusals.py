@@ -41,7 +41,7 @@ MODULES: dict[str, tuple[Callable[..., Tensor], str]] = {
     "scrambled": (scrambled, "aten.view mixes the records.*x.reshape"),
     "loop": (lambda x: torch.stack([record * 2 for record in x]), "only for one size of the batch"),
     "shared noise": (lambda x: x * torch.rand(6), "aten.rand draws the same"),
-    "unknown": (lambda x: x.sort()[0], "aten.sort has no counterpart"),
+    "unknown": (lambda x: x.sort()[0], "aten.sort is not supported"),
     "ghost batches": (lambda x: x[:3].mean(0) + x, "aten.slice mixes the records"),
     "place in the batch": (lambda x: x[torch.arange(x.shape[0]) % 16], "aten.remainder depends on the position"),
     "bytes": (lambda x: x * ((x > 0).byte() - 128), "aten.sub computes in torch.uint8"),
@@ -71,7 +71,7 @@ def test_forgotten_batch_first() -> None:
     [
         (lambda out, y: (out - y)[y > 0.5].mean(), "aten.index .*depend on the data"),
         (lambda out, y: F.dropout(out - out.mean(0)).square().mean(), "aten.mean mixes the records"),
-        (lambda out, y: (out - y).flatten().topk(3)[0].mean(), "aten.topk .*no counterpart"),
+        (lambda out, y: (out - y).flatten().topk(3)[0].mean(), "aten.topk .*not supported by lockstep"),
         (nn.MSELoss(reduction="none"), "must return one number"),
     ],
 )
@@ -211,7 +211,7 @@ def test_hooks() -> None:
 
 def test_class_beyond_the_sample() -> None:
     data = TensorDataset(torch.randn(40, 3), torch.tensor([0, 2] + [1] * 38))
-    with pytest.raises(lockstep.InvalidJob, match="classes 0 to 1, but the targets include 2"):
+    with pytest.raises(lockstep.InvalidJob, match="target 2, .*classes 0 to 1"):
         save(nn.Linear(3, 2), data=data, loss=lambda out, y: F.cross_entropy(out / 2, y))
     job = save(nn.Linear(3, 2), data=data, loss=lambda out, y: out.gather(1, y[:, None]).mean())
     with pytest.raises(lockstep.JobFailed, match="loss is NaN"):

@@ -87,7 +87,7 @@ def test_a_function_that_reads_results() -> None:
     scheduler = lr.LambdaLR(sgd(), lambda _: factor[0])
     schedule = Schedule(scheduler.optimizer, scheduler, steps=3)
     factor[0] = 0.5
-    with pytest.warns(Warning, match="other rates"):
+    with pytest.warns(Warning, match="rates have changed"):
         schedule.advance(3)
 
 

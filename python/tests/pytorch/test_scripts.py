@@ -134,7 +134,7 @@ def test_metrics() -> None:
     module, meter, labels = network(), Meter(), []
     running = correct = total = 0
     best, summed = math.inf, torch.zeros(())
-    with pytest.warns(UserWarning, match=r"(?s)metrics and assertions run only.*test_scripts.py:\d+: running \+="):
+    with pytest.warns(UserWarning, match=r"(?s)metrics and assertions below.*test_scripts.py:\d+: running \+="):
         assert job(module, step) == job(module)
     assert [type(x) for x in (running, total, correct, summed, meter.mean)] == [float, int, Tensor, Tensor, float]
 
@@ -157,7 +157,7 @@ def test_assertions() -> None:
         return loss
 
     module = network()
-    with pytest.warns(UserWarning, match="(?s)metrics and assertions run only.*assert y.min"):
+    with pytest.warns(UserWarning, match="(?s)metrics and assertions below.*assert y.min"):
         assert job(module, step) == job(module)
 
 
@@ -176,7 +176,7 @@ class Watchful(nn.Linear):
 
 
 def test_metrics_in_a_module() -> None:
-    with pytest.warns(UserWarning, match="(?s)self.active.*self.largest"), pytest.warns(UserWarning, match="each call changes .*calls"):
+    with pytest.warns(UserWarning, match="(?s)self.active.*self.largest"), pytest.warns(UserWarning, match="calls.* will not be updated"):
         assert "dense" in job(Watchful())
 
 
@@ -287,7 +287,7 @@ def test_changes_that_only_pytorch_reads_are_refused() -> None:
         return loss
 
     module = network().append(dropout := nn.Dropout())
-    with pytest.raises(lockstep.InvalidJob, match="each call changes dropout.p"):
+    with pytest.raises(lockstep.InvalidJob, match="step changes dropout.p"):
         job(module, annealed)
     with pytest.raises(lockstep.InvalidJob, match="depend on the data"):
         job(module, restarted)

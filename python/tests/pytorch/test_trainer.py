@@ -187,7 +187,7 @@ def test_the_checkpoints_of_another_training_are_neither_used_nor_deleted() -> N
     lockstep.torch.fit(classifier(learning_rate=0.1), workers=1)
 
     ours = impatient()
-    with pytest.warns(UserWarning, match="lacks its evaluations before step 6"):
+    with pytest.warns(UserWarning, match="evaluation results from before step 6"):
         lockstep.torch.fit(ours, workers=1, checkpoint_dir="checkpoints")
     assert 3 not in logged(ours, "eval_loss") and Path("ours/checkpoint-3").exists()
 
@@ -280,7 +280,7 @@ def test_a_lane_is_no_larger_than_a_batch_of_the_loader() -> None:
     theirs = classifier("theirs", OwnLoader, gradient_accumulation_steps=12)
     theirs.train()
     ours = classifier("ours", OwnLoader, gradient_accumulation_steps=12)
-    with pytest.warns(UserWarning, match="one mean of the loss over all accumulated"):
+    with pytest.warns(UserWarning, match="over all accumulated batches"):
         lockstep.torch.fit(ours, workers=1, runs="runs")
     assert_same(ours, theirs)
     assert "\nlanes: 12\n" in next(Path("runs").glob("*/job.yaml")).read_text()
@@ -363,7 +363,7 @@ def with_two_views() -> Any:
         (lambda: classifier(optim="adafactor"), "Adafactor is not supported"),
         (lambda: language_model(loss_type="dft"), "loss_type"),
         (lambda: with_loss(lambda x, *_: -(x @ x.T).log_softmax(1).diagonal().mean()), "in-batch negatives"),
-        (lambda: with_loss(lambda x, y, _, state: F.cross_entropy(x, y) * (1 + state.global_step)), "(?s)changes with the step.*global_step"),
+        (lambda: with_loss(lambda x, y, _, state: F.cross_entropy(x, y) * (1 + state.global_step)), "(?s)changes during the training.*global_step"),
         (lambda: language_model(neftune_noise_alpha=5), "neftune_noise_alpha"),
         (with_two_views, "one row for each record"),
     ],

@@ -103,7 +103,7 @@ def interrupted(trainer: Any, step: int) -> None:
         lockstep.torch.fit(trainer, on_step=interrupt, on_step_every=step, workers=1, checkpoint_dir="checkpoints")
 
 
-@pytest.mark.filterwarnings("error:.*lacks its evaluations")
+@pytest.mark.filterwarnings("error:.*lacks the evaluation results")
 def test_an_interrupted_call_keeps_its_steps_in_another_folder() -> None:
     more = BY_STEPS | {"num_train_epochs": 2, "save_steps": 8, "load_best_model_at_end": True, "greater_is_better": True}
     theirs, first, ours = (classifier(folder, **more) for folder in ("theirs", "first", "ours"))
@@ -146,7 +146,7 @@ def test_the_evaluations_of_other_labels_are_not_continued() -> None:
 
     interrupted(corrected("ours"), 6)
     interrupted(classifier(**BY_STEPS), 10)
-    with pytest.warns(UserWarning, match="lacks its evaluations before step 6"):
+    with pytest.warns(UserWarning, match="evaluation results from before step 6"):
         lockstep.torch.fit(ours := corrected("ours"), workers=1, checkpoint_dir="checkpoints")
     assert list(logged(ours, "eval_loss")) == [6, 8, 10, 12]
 
@@ -159,7 +159,7 @@ def test_a_call_that_was_overtaken_deletes_no_checkpoint() -> None:
             raise KeyboardInterrupt
 
     classifier("theirs", **BY_STEPS).train()
-    with pytest.warns(UserWarning, match="another call has saved later checkpoints"), pytest.raises(KeyboardInterrupt):
+    with pytest.warns(UserWarning, match="has saved later checkpoints"), pytest.raises(KeyboardInterrupt):
         lockstep.torch.fit(classifier(**BY_STEPS, save_total_limit=1), on_step=overtake, on_step_every=2, workers=1)
     assert set(os.listdir("theirs")) <= set(os.listdir("ours"))
 

@@ -31,6 +31,10 @@ from lockstep.torch._weights import named_tensors
 
 _LARGE, _STRIDE = 1 << 18, 251  # elements
 _EVALUATION = "if your evaluation code made that change by accident, undo it in the callback"
+_BATCH_NORM = (
+    "if that was not intended, call module.eval() before you evaluate, because a forward pass in training mode updates the "
+    "statistics of batch norm"
+)
 
 
 @dataclass
@@ -74,7 +78,10 @@ class Monitor:
         except ChangesOptimizer as error:  # as a difference, it ends the job in a way that keeps the weights
             return f"\n  {error}"
         except Exception as error:  # noqa: BLE001 - as on another device; the training must not be lost
-            warn(f"the loss now fails in PyTorch, so it cannot be checked for changes, and the job keeps the original loss: {error!r}")
+            warn(
+                f"fit could not check whether a callback has changed the loss, because computing the loss raised {error!r}. The "
+                "training continues with the original loss"
+            )
             return None
 
     def has_other_data(self) -> bool:
@@ -126,8 +133,8 @@ class Monitor:
         owners = [("the optimizer", self._job.schedule.optimizer), *module.named_parameters("module"), *module.named_modules(prefix="module")]
         if name := next((name for name, x in owners if has_hooks(x)), None):
             warn(
-                f"a callback has given {name} a hook, which workers cannot run, so the training goes on without it; "
-                "to mask a weight, use torch.nn.utils.prune"
+                f"a callback has registered a hook on {name}. Workers cannot run hooks, so the training ignores it. If the hook "
+                "masks a weight, use torch.nn.utils.prune instead"
             )
 
     def _tensors(self) -> dict[str, tuple[int, bool, int]]:
@@ -151,7 +158,7 @@ class Monitor:
             change.what.append(f"which parameters are trained ({_some(switched)})")
         if weights := [name for name in change.tensors if name not in switched]:  # a sample of a frozen one is compared
             change.what.append(_some(weights))
-            change.doubt = "call module.eval() before you evaluate" if all("running_" in name for name in weights) else ""
+            change.doubt = _BATCH_NORM if all("running_" in name for name in weights) else ""
         return any(after[name][1] for name in switched)
 
     def _recipe(self) -> dict[str, Any]:
@@ -184,7 +191,11 @@ class Monitor:
                 if value is None or variable.old is not value or variable.new is ABSENT or (variable.new is None and name != "scheduler"):
                     continue
                 if name in ("data", "loss") and snapshot.holds(value):  # it may be the present one of several, and switched for an evaluation
-                    warn(f"a callback has set {variable.name}, but another variable still refers to the {name} that was passed to fit, so the training keeps using the original; {in_stages()}")
+                    warn(
+                        f"a callback has assigned a new value to {variable.name}, but the training keeps using the original "
+                        f"{name}, because another variable still refers to it. To change the {name} during the training, "
+                        f"{in_stages()}"
+                    )
                 else:
                     change.replaced[name] = variable.new
 
@@ -205,7 +216,10 @@ class Monitor:
             self._records = self._earlier(own) if own and read_ahead else None
 
         if read_ahead and self._records is None and public:
-            warn(f"a callback has changed the attribute {public[0]}, but batches that were read ahead keep its old value; {in_stages()}")
+            warn(
+                f"a callback has changed the attribute {public[0]}, but the change does not affect the batches that fit has "
+                f"already prefetched. To change the data at an exact step, {in_stages()}"
+            )
         elif read_ahead and (self.has_other_data() or (any(self._is_edit(x) for x in own if x.name in public) and self._has_other_records())):
             public = [name for name in public if name != "list"]  # of batches
             change.what.append(f"the training data ({_some(public)})" if public else "the training data")
@@ -229,7 +243,10 @@ class Monitor:
         job.modes = modes
 
         if all(left.values()) and not self._resets_modes and (kept := [name for m, name in named.items() if not modes[m]]):
-            warn(f"a callback has called train(), but {kept[0]} stays in eval mode, as at the start; to switch it, call its own train()")
+            warn(
+                f"a callback has called train(), but {kept[0]} stays in eval mode, as it was when fit started. To switch it to "
+                "training mode, call train() on that submodule itself"
+            )
         return [f"the mode of {named[m]} to {'training' if modes[m] else 'eval'}" for m in switched]
 
     def _compare_loss(self, change: Change, switched: list[str]) -> None:

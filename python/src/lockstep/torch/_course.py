@@ -139,17 +139,14 @@ class Course:
         if job.schedule.plan:
             job.schedule.end_plan()
             warn(
-                "adjust applies only to the first job, which ends "
-                "here, and the training continues in a new job. "
-                f"The {updates} steps so far count as the first "
-                f"{steps} steps of your script. From now on, the "
-                "script's own batch size, learning rate and "
-                "optimizer apply again" + ("" if change.what else ". Pass draws= to train in one job")
+                "adjust has no effect from now on, because the training has to continue in a new job. Your script's own batch "
+                f"size, learning rate and optimizer apply again. The {updates} steps so far count as the first {steps} steps of "
+                "your script" + ("" if change.what else ". Pass draws= to train in one job")
             )
         if key := self.training.stateful_override():
             warn(
-                f"the override {key} restarts with an empty state after step {place.steps + steps}, because the training "
-                "continues in a new job there" + ("" if change.what else "; pass draws= to train in one job")
+                f"the state of the override {key} is reset after step {place.steps + steps}, because the training has to "
+                "continue in a new job" + ("" if change.what else "; pass draws= to train in one job")
             )
 
         job.schedule.advance(steps)
@@ -176,7 +173,10 @@ class Course:
         optimized = {id(x) for group in plain_optimizer(arguments["optimizer"]).param_groups for x in group["params"]}
         idle = [name for name, x in own.module.named_parameters() if x.requires_grad and id(x) not in optimized]
         if idle and change.of_network:
-            warn(f"{idle[0]} requires a gradient, but the optimizer lacks it, so it is not trained; add it with optimizer.add_param_group")
+            warn(
+                f"{idle[0]} requires a gradient, but it is not trained, because it is not among the optimizer's parameters; add "
+                "it with optimizer.add_param_group"
+            )
 
     def _take(self, arguments: Mapping[str, Any], modes: Mapping[nn.Module, bool], peaks: Sequence[float]) -> None:
         own = self.training

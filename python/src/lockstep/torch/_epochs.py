@@ -205,8 +205,9 @@ class Epochs:
             self._run(callbacks, epoch, file, position, thorough=thorough)
         elif callbacks and fed and self._start + step < self._relay.seen and self._relay.script.decides_data():
             warn(
-                "the job has gone back to a step before its loader was changed. The repeated steps now use the changed data, so "
-                "the model will differ from that of an uninterrupted run; pass fresh=True to start over"
+                "the job was interrupted, and is repeating steps from before a callback changed the loader. Those steps now "
+                "use the changed data, so the model will differ from that of an uninterrupted run. To avoid that, start over "
+                "with fresh=True"
             )
         return self.stopped or self.handed_over
 
@@ -243,21 +244,27 @@ class Epochs:
         if self._has_missed and (change.variables or change.what):
             self._has_missed = False
             warn(
-                f"this call has joined its job {place}, but this machine has no saved state of your callbacks from before that "
-                "point, so they may decide differently than in the first call. Repeat the call with the first call's "
-                "checkpoint_dir, or start over with fresh=True"
+                f"fit is continuing an earlier training {place}, but this machine has no saved state of your callbacks. They "
+                "may therefore behave differently than in an uninterrupted run. Call fit with the checkpoint_dir of the "
+                "earlier training, or start over with fresh=True"
             )
         if is_last or self.stopped:
             self._keeps_tensors = bool(change.tensors)
             if change.tensors:
-                warn(f"a callback has changed {change.tensors[0]} {place}, where the training ends; the module has that change, but the returned model does not")
+                warn(
+                    f"a callback has changed {change.tensors[0]} {place}, at the end of the training. Your PyTorch module has "
+                    "that change, but the model that fit returns does not"
+                )
         else:
             assigned = {(id(variable.owner), variable.key) for variable in change.variables}
             for variable in records:
                 if (id(variable.owner), variable.key) not in assigned:
                     variable.undo()
             if change.leaves_eval and "on_epoch" not in callbacks and not follower:
-                warn("on_step has left the module in eval mode, but the job goes on in training mode; end it with module.train()")
+                warn(
+                    "on_step has left the module in eval mode, but the job continues in training mode; call module.train() at "
+                    "the end of on_step"
+                )
             self._follow(change, place, step, position, file, loss)
 
         if follower:
@@ -285,7 +292,7 @@ class Epochs:
         relay.hand_over(change)
         self.handed_over = True
         if change.doubt:
-            warn(f"{message}, and the training goes on with that change, as in PyTorch; {change.doubt}")
+            warn(f"{message}. The training continues with that change; {change.doubt}")
         else:
             say(f"lockstep: {message}; the training goes on with that change")
 
@@ -296,8 +303,8 @@ class Epochs:
         if schedulers and is_due and not self._stepped:
             name = type(schedulers[0]).__name__
             warn(
-                f"optimizer: it has a {name}, which no callback has stepped yet. If your own training loop stepped that "
-                "scheduler from the start, pass it to fit as scheduler="
+                f"optimizer: its {name} scheduler has had no effect so far, because it was not passed to fit, and no callback "
+                "has called its step(). To use it from the start, pass it to fit as scheduler="
             )
             self._stepped = True
 

@@ -109,8 +109,7 @@ def fit(
         return _lightning.train(module, [] if data is None else [data, *loaders], fit, options | flags)
     if loaders:
         raise TypeError(
-            "fit got too many positional arguments, which only a call with a Lightning Trainer may have; pass them by keyword, "
-            "as in optimizer="
+            "fit got too many positional arguments; pass all arguments after the module and the data by keyword, as in optimizer="
         )
     if _loop.is_trainer(module):
         if any(x is not None for x in (*splits.values(), *recipe)):
@@ -215,7 +214,9 @@ def _keep_out(out: StrPath | None) -> Callable[[], None]:
             elif path and path.is_file():
                 path.resolve().unlink()
         except (OSError, Error) as error:
-            warn(f"{path} has an unfinished model until the training ends: {error}")
+            warn(
+                f"could not remove an intermediate model from {path}: {error}. Do not use that file until the training has ended"
+            )
 
     return restore
 
@@ -263,7 +264,8 @@ def load(module: nn.Module, model: Model | StrPath, *, loss: Loss | None = None)
     """
     if missing := _load(unwrapped(module), loss, model):
         warn(
-            f"{len(missing)} parameters are not in the model and keep their values, such as {missing[0]}; the loss did not depend on them"
+            f"{len(missing)} parameters of the module, such as {missing[0]}, were not loaded and keep their values. The trained "
+            "model does not contain them, because the loss did not depend on them"
         )
 
 
@@ -275,8 +277,8 @@ def _load(module: nn.Module, loss: Loss | None, model: Model | StrPath) -> list[
             raise Error(f"{path} has no tensors of this module; load a model that was trained from a module like this one")
         if skipped := {name for name in file.entries if name.startswith(LOSS)}.difference(*found.values()):
             warn(
-                f"the model has {min(skipped)}, which is outside the module and is not loaded, because it belongs to the loss; "
-                "to load it, pass the loss module as loss="
+                f"the tensor {min(skipped)} was not loaded, because it belongs to the loss and not to the module; to load it, "
+                "pass the loss module as loss="
             )
         for name, value, calls in file.joined(tensors):
             counter = tensors.get(name.removesuffix("running_mean") + "num_batches_tracked")

@@ -34,8 +34,8 @@ class Info:
         """Report whether the job with this seed needs the layers of an old one, and say so."""
         if folder := self._old_folder(seed):
             warn(
-                "an earlier release left a checkpoint of this module, so the job keeps that release's layers, which may be slower; "
-                f"if you do not want to continue it, add fresh=True or delete {folder}"
+                "fit is continuing from a checkpoint of an earlier release of lockstep. It therefore uses that release's "
+                f"layers, which may be slower. To start over instead, add fresh=True or delete {folder}"
             )
         return folder is not None
 
@@ -53,8 +53,9 @@ class Info:
         last = self._last(self._earlier, self._expected_seed(tensors)) if self._earlier else {}
         if "draws" in last:
             warn(
-                f"the epochs are written ahead to disk, because this call continues {last.get('job') or last['dir']}, which was "
-                "started that way. To avoid that, pass fresh=True to start a new job that reads from the loader while it trains"
+                "fit saves the data of the epochs to disk before it trains, because it is continuing the earlier training "
+                f"{last.get('job') or last['dir']}, which did the same. To avoid that, pass fresh=True to start a new job that "
+                "reads from the loader while it trains"
             )
         return "draws" in last
 
@@ -62,8 +63,8 @@ class Info:
         """Say how to continue such a training if its seed was not the expected one."""
         if "draws" in (last := self._last(self._earlier, seed)):
             warn(
-                f"this call starts from the beginning; to continue the earlier training {last.get('job') or last['dir']}, add "
-                f"draws={last['draws']}"
+                "fit is starting a new training from the beginning. To continue the interrupted training "
+                f"{last.get('job') or last['dir']} instead, add draws={last['draws']}"
             )
 
     def _expected_seed(self, tensors: Iterable[Tensor]) -> int:

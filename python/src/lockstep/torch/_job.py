@@ -258,7 +258,10 @@ class Job:
                     _step.check_padding(self.step, self._data, self._sampler, len(self._sample[0]), self._tensors, level)
             except _step.ReadsPadding:
                 if may_resize():
-                    raise Misfit("data: the records have become smaller") from None
+                    raise Misfit(
+                        "data: a batch has records of a smaller shape than the first batches, and padding them would change "
+                        "the result"
+                    ) from None
                 raise
 
     def _capture(self) -> ExportedProgram:
@@ -389,7 +392,10 @@ class Job:
                 want = reference(self.step, records := self._sampler.records(size), self._tensors).tensors
                 trained = all(name in want for name in self._trained)
                 if not trained or (any(want[name].any() for name in self._trained) and self._difference(network, records)):
-                    warn(f"the job differs from PyTorch in the last batch of each epoch, whose size is {size}; {drop_last()}")
+                    warn(
+                        "the job computes different gradients than PyTorch for the last batch of each epoch, whose size is "
+                        f"only {size}; to skip that batch, {drop_last()}"
+                    )
 
     def _difference(self, network: Network, records: list[torch.Tensor]) -> str | None:
         with self._sample_job(network, records, len(records[0])) as job:

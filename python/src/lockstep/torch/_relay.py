@@ -175,8 +175,9 @@ class Relay:
         if preview and preview.stream.fingerprint.is_pending and self.script.decides_data():
             preview.stream.fingerprint.abandon()
             warn(
-                "a callback has changed data that can be read only once, so fit cannot check that they match the data of the "
-                "earlier call that it continues; if you have changed the data since then, add fresh=True to start over"
+                "fit is continuing an earlier training, but cannot check that the data are still the same, because they can be "
+                "read only once and a callback has changed them. If you have changed the data since that training, add "
+                "fresh=True to start over"
             )
         if self.answered is None:
             self.note(self.course.steps)

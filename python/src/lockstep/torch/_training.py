@@ -70,11 +70,12 @@ class Training:
                 "the module or the loss has the wrong type: expected an nn.Module as the module, and as the loss an object such "
                 "as nn.MSELoss() or a function of output and target"
             )
-        if self.step is not None and (self.loss is not None or not callable(self.step)):
+        if self.step is not None and not callable(self.step):
             raise TypeError(
-                "step: expected a function from a batch to its loss, and it cannot be combined with loss=. To set the number of "
-                "training steps, use steps="
+                "step: expected a function from a batch to its loss. To set the number of training steps, use steps= instead"
             )
+        if self.step is not None and self.loss is not None:
+            raise TypeError("step= cannot be combined with loss=, because step= computes the loss itself; remove one of them")
         if self.epochs is None and self.steps is None:
             raise TypeError("the length of the training is missing; give epochs or steps")
         for name in ("epochs", "steps", "steps_per_epoch", "batch_size", "draws"):
@@ -86,7 +87,10 @@ class Training:
         self.module = unwrapped(self.module)
         self.scheduler = as_scheduler(self.scheduler, self.optimizer)
         if distributed.is_available() and distributed.is_initialized() and distributed.get_world_size() > 1:
-            warn("each process that calls fit trains a whole job of its own; to train once on all machines, put `lockstep run --` before `python`, and remove init_process_group")
+            warn(
+                "torch.distributed is running several processes, and each one that calls fit trains its own separate model. To "
+                "train one model on all machines, put `lockstep run --` before `python`, and remove init_process_group"
+            )
 
     def choose_precision(self, autocasts: bool, precisions: Mapping[str, Mapping[str, Any]], obstacle: str | None) -> dict[str, Any]:
         """Return the field precision and those that go with it, where the job needs them. From now on they count as overrides.
@@ -109,15 +113,15 @@ class Training:
         accumulated = getattr(getattr(self.optimizer, "gradient_state", None), "num_steps", 1)
         if accumulated > 1 and not self.setting("global_batch"):
             raise InvalidJob(
-                f"optimizer: Accelerate accumulates {accumulated} batches, but fit does not accumulate gradients for it; pass "
-                f"batch_size= with {accumulated} times the loader's batch size"
+                f"optimizer: Accelerate accumulates {accumulated} batches, but fit ignores Accelerate's gradient accumulation. "
+                f"To get the same effect, set batch_size= to {accumulated} times the loader's batch size"
             )
         for key, value in self.changed().items():
             for name, limit in (("clip_norm", self.clip_norm), ("clip_value", self.clip_value)):
                 if limit and key.split(".")[0] == "optimizer" and key.count(".") < 2 and name not in str(value):
                     raise InvalidJob(
-                        f"{name}: the override {key} would drop it, because it replaces the optimizer's settings; add the field "
-                        f"{name} to the optimizer in overrides"
+                        f"{name} would be ignored, because the override {key} replaces all of the optimizer's settings; add the "
+                        f"field {name} to the optimizer in overrides"
                     )
 
     def arguments(self) -> dict[str, Any]:

@@ -24,7 +24,7 @@ from lockstep.torch._private import (
 
 MEAN, SUM = 1, 2  # the argument reduction
 
-_MIXES = "mixes the records of a batch, but the batch is split across workers; only batch norm and the loss may do that"
+_MIXES = "mixes the records of a batch. Only batch norm and the loss may do that, because the batch is split across workers"
 
 # These operators name an axis, but do not combine its elements.
 _KEEP_APART = {"permute", "transpose", "movedim", "swapaxes", "squeeze", "unsqueeze", "flatten", "unflatten", "sym_size", "stack"}
@@ -127,7 +127,7 @@ class Records:
     def _visit(self, node: Node) -> None:
         name, read = name_of(node.target), sources(node)
         if isinstance(node.target, HigherOrderOperator):
-            raise refusal(node, DEPENDS_ON_DATA if name in ("cond", "while_loop") else "has no counterpart in lockstep")
+            raise refusal(node, DEPENDS_ON_DATA if name in ("cond", "while_loop") else "is not supported by lockstep")
         if not name.startswith("new_") and not name.endswith("_like") and name != "sym_size":
             self.weighted.update([node] if self.weighted.intersection(read) else ())
             self.varying.update([node] if self.varying.intersection(read) else ())

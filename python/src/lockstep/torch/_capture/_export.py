@@ -199,8 +199,8 @@ def outside(module: nn.Module, optimizer: torch.optim.Optimizer) -> nn.Parameter
     others = [x for x in listed if isinstance(x, nn.Parameter) and id(x) not in own]
     if shapes := [list(x.shape) for x in others if x.requires_grad and x.squeeze().dim() > 1]:  # their modules' modes are unknown
         raise InvalidJob(
-            f"optimizer: it trains a parameter of shape {shapes[0]} that the module lacks. Combine everything that is trained "
-            "into one module, such as nn.ModuleList([encoder, decoder])"
+            f"optimizer: one of its parameters, of shape {shapes[0]}, does not belong to the module that was passed to fit. "
+            "Combine everything that is trained into one module, such as nn.ModuleList([encoder, decoder])"
         )
     return nn.ParameterList(others)
 

@@ -125,8 +125,8 @@ class Metrics:
         if lines and not samples_metrics():
             advice = remedy("use on_epoch or validation=", trainer="use compute_metrics or a callback")
             warn(
-                "workers run no Python, so these metrics and assertions run only while fit traces the module, and not during the "
-                f"training; instead, {advice}{''.join(lines)}"
+                "the metrics and assertions below will not run during the training, because workers run no Python code. They "
+                f"run only while fit traces the module. Instead, {advice}{''.join(lines)}"
             )
 
 

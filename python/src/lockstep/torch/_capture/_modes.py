@@ -59,7 +59,10 @@ def following_modes(module: nn.Module, modes: Mapping[nn.Module, bool]) -> Itera
         wanted |= modes
     elif has_evaluated and not module.training and wanted != modes:
         keep = remedy("end the callback with module.train(), and then switch the submodule", trainer="override the model's train()")
-        warn(f"a callback has switched the mode of a submodule, but left the whole module in eval mode, so the submodule trains as before; to keep its new mode, {keep}")
+        warn(
+            "a callback has switched a submodule between training and eval mode, but fit ignores that, because the callback "
+            f"left the whole module in eval mode. To keep the submodule's new mode, {keep}"
+        )
         wanted |= modes
     wanted |= {m: True for m in module.modules() if m not in wanted}
 
@@ -79,9 +82,9 @@ def switch_parts(module: nn.Module, parameters: Collection[int]) -> None:
             for m in set(idle) - set(norms):
                 m.training = True
         elif drops and len(idle) > 1:
-            found.setdefault("is frozen, so it stays without dropout", name)
+            found.setdefault("is frozen, so its dropout stays off during the training", name)
         elif trained and not norms and len(idle) > 1:
-            found.setdefault("stays in eval mode, although it is trained", name)
+            found.setdefault("stays in that mode while its weights are trained", name)
         if trained and norms and len(idle) > 1:
             found.setdefault("keeps the statistics of its batch norms frozen", name)
     for outcome, name in found.items():

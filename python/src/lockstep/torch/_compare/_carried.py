@@ -35,8 +35,8 @@ def explaining_state(step: Step, batches: Callable[[], Iterable[Sequence[Tensor]
             if found:
                 name, line = found
                 raise InvalidJob(
-                    f"the step carries {name} from one batch to the next, but a job cannot keep a state between steps; start each batch "
-                    f"from zeros. That changes the training: a recurrent model then sees no context from earlier batches{line}"
+                    f"your training step carries {name} from one batch to the next, which lockstep does not support. Start each "
+                    f"batch from zeros instead. Note that a recurrent model then sees no context from earlier batches{line}"
                 ) from None
         raise
 

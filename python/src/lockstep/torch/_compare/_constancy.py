@@ -69,9 +69,9 @@ class Trials:
             if (line := self._tried(*(advance(steps) for advance in advances.values()))) is not None:
                 cause = next((name for name, advance in advances.items() if self._tried(advance(steps)) is not None), "its counters")
                 raise InvalidJob(
-                    f"the loss changes with the step: it follows {cause}, and differs in step {steps + 1}. A job cannot "
-                    "reproduce that, because it runs the computation of the first step in every step; keep that value constant, "
-                    f"or set it in {in_callback()}{line}"
+                    f"the loss depends on a value that changes during the training ({cause}), and would be computed differently "
+                    f"in step {steps + 1}. That is not supported, because fit traces the step only once. Keep that value "
+                    f"constant, or set it in {in_callback()}{line}"
                 )
 
     def _tried(self, *conditions: AbstractContextManager[object], repeats: int = 0) -> str | None:
@@ -101,15 +101,15 @@ class Trials:
         except _isolation.Unknown as cause:
             if isinstance(cause, _isolation.Crashed) and self._has_control:  # the same trial without conditions has not crashed
                 raise InvalidJob(
-                    "the step crashes its process when fit tests it with the values that counters or metrics may have later, so "
-                    "the loss may change during the training, which a job cannot reproduce. Move the code that depends on such a "
-                    f"value to {in_callback()}"
+                    "your training step crashed when fit tested it with later values of its counters or metrics. The step must "
+                    "not depend on such values, because fit traces it only once. Move the code that depends on them to "
+                    f"{in_callback()}"
                 ) from None
 
             self._patience = 0
             warn(
-                "fit could not check whether the loss depends on a counter, the scheduler, a metric or a random number, because "
-                f"{cause}. The job runs the computation of the first step in every step, so change such a value only in "
+                "fit could not check whether the loss depends on a counter, the scheduler, a metric or a random number, "
+                f"because {cause}. The training will not notice if such a value changes within the step. Change it only in "
                 f"{in_callback()}"
             )
             return None
@@ -144,8 +144,8 @@ class Trials:
         line = self.first.difference(second)
         if read := [variable.name for variable in changed if self._is_read(variable)]:
             raise InvalidJob(
-                f"each call changes {read[0]}, which the loss reads, but workers run no Python, so the loss would always see the "
-                f"same value; remove that change{line or ''}"
+                f"your training step changes {read[0]}, and the loss depends on it. Workers run no Python code, so the value "
+                f"would never change during the training. Remove the code that changes it{line or ''}"
             )
         if state != drawn():
             self._check_draws(drawn)
@@ -158,13 +158,16 @@ class Trials:
 
         names = sorted({variable.name for variable in changed if _is_figure(variable)})
         if names and samples_metrics():
-            warn(f"training_step changes {', '.join(names[:5])}, but workers run no Python, so the value covers only a few sample batches of each epoch")
+            warn(
+                f"training_step changes {', '.join(names[:5])}, but that code runs for only a few sample batches of each epoch, "
+                "because workers run no Python code. The value will not reflect the other batches"
+            )
         elif names:
             true = remedy('epoch.metrics["train_loss"] in on_epoch, or the metrics of the result', trainer="the Trainer's log")
             warn(
-                f"each call changes {', '.join(names[:5])}, but workers run no Python, so the value covers only fit's sample of "
-                f"{len(self._batch[0])} records, and is not updated during the training. Read the real training loss from "
-                f"{true}. If the learning rate depends on such a counter, pass the schedule in "
+                f"{', '.join(names[:5])} will not be updated during the training, because workers run no Python code. The value "
+                f"reflects only the {len(self._batch[0])} records with which fit traced your step. Read the real training loss "
+                f"from {true}. If the learning rate depends on such a counter, pass the schedule in "
                 f"{remedy('scheduler=', trainer='optimizers=')}"
             )
         return [variable for variable in changed if _is_figure(variable)]
@@ -188,8 +191,8 @@ class Trials:
             harmful = stacks
         if stacks and not harmful:
             warn(
-                "workers run no Python, so the code that depends on this random number runs only while fit traces the module, "
-                f"and not during the training{quote(stacks[0][0])}"
+                "the code that depends on the random number below will not run during the training, because workers run no "
+                f"Python code. It runs only while fit traces the module{quote(stacks[0][0])}"
             )
             return
 
@@ -206,9 +209,9 @@ class Trials:
             if (line := self._tried(metrics.scaled(factor), suppress(*_REJECTIONS))) is not None:
                 reads = metrics.dropped()
                 raise InvalidJob(
-                    "the step converts a tensor to a Python value, as item() does, and the loss differs if that value changes. "
-                    "Control flow or a factor therefore depends on the data, which workers cannot reproduce. Keep the value as "
-                    f"a tensor, and use torch.where for conditions{quote(reads[0]) if len(reads) == 1 else ''}{line}"
+                    "your training step converts a tensor to a Python value, for example with item(), and the loss differs if "
+                    "that value changes. That is not supported, because workers run no Python code. Keep the value as a "
+                    f"tensor, and use torch.where for conditions{quote(reads[0]) if len(reads) == 1 else ''}{line}"
                 )
 
 
@@ -272,7 +275,8 @@ def explain_branch(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Te
     """Raise the real cause if a line that has failed the capture reads a random number, and not the data."""
     if line in Trials(step, batch, tensors).trace().coin_flips:
         raise InvalidJob(
-            "a random number decides what the whole batch computes, as in LayerDrop, but a job runs the same layers in "
-            "every step; turn that off, or draw a number for each record and use torch.where. In transformers, turn it "
-            "off with layerdrop=0, and for speech models also set apply_spec_augment=False" + line
+            "the module uses a random number to choose which code runs for a batch, as LayerDrop does. That is not supported, "
+            "because a job runs the same layers in every step. Turn that feature off, or draw a number for each record and use "
+            "torch.where. In transformers, turn it off with layerdrop=0, and for speech models also set "
+            "apply_spec_augment=False" + line
         ) from None

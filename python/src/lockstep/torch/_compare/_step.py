@@ -148,9 +148,9 @@ def _warn_of_underflow(step: Step, batch: Sequence[Tensor], tensors: Mapping[str
     for name, mask in lost.items():
         if (fraction := (mask & torch.isclose(other[name], want.tensors[name], 0.01, 0)).float().mean()) >= _MAX_LOST:
             warn(
-                f"{fraction:.0%} of the gradient of {name} is too small, relative to the rest, for lockstep's exact summation of "
-                f'gradients, so those weights may not learn; {advice}. With overrides={{"arithmetic": "fast"}} there is no such '
-                "limit, but the weights then depend on the number of workers"
+                f"{fraction:.0%} of the gradient of {name} is too small compared with its largest values, and may be rounded to "
+                f"zero. Those weights may not learn; {advice}. To avoid the rounding, pass "
+                'overrides={"arithmetic": "fast"}. The trained weights then depend on the number of workers'
             )
             return
 

@@ -69,9 +69,9 @@ class Bookmarks:
         if self._expected and self._expected.checksums != mark.checksums:
             self.remove()
             raise Error(
-                f"data: the loader gives another batch for step {step + 1} than it did before. Either the data have changed, or "
-                "the loader depends on its earlier epochs. Please run the script again; fit will then replay the earlier epochs "
-                "too"
+                f"data: cannot continue the training, because the loader now gives a different batch for step {step + 1} than "
+                "before. Either the data have changed, or the loader keeps state between epochs. Run the script again; fit "
+                "will then read the loader from its first epoch"
             )
         self._expected = None
 

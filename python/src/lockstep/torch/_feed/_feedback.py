@@ -38,9 +38,9 @@ def noticing_feedback(module: nn.Module, optimizer: optim.Optimizer) -> Iterator
         yield unnoticed
         if called[0] or called_there:
             warn(
-                "the loader calls the module, but the module in this process is not updated after each training step, so the "
-                f"batches differ from those of your loop; move that computation into {remedy('step=', trainer='compute_loss')}, "
-                f"or {in_stages()}"
+                "the loader calls the module, and will see outdated weights, because fit does not update your module after "
+                "each step. The batches will differ from those of a plain PyTorch loop. Move that computation into "
+                f"{remedy('step=', trainer='compute_loss')}, or {in_stages()}"
             )
 
 

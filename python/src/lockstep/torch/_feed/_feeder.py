@@ -187,16 +187,19 @@ class Feeder:
     def _seek(self, step: int) -> None:
         self._stream.approach(step)
         if self._stream.position > step:
-            raise Error(f"the job has gone back to step {self._shown(self._next)}, and data cannot be rewound; run the script again")
+            raise Error(
+                f"the job must repeat its training from step {self._shown(self._next)}, but the loader cannot go back to that "
+                "step; run the script again"
+            )
         if step - self._stream.position >= _LONG_REPLAY:
             say(f"lockstep: running the loader from step {self._shown(self._stream.position)} to {self._shown(step)}, where the job continues")
 
     def _check_pass(self, steps: int) -> None:
         if self._by_passes and steps != self._per_epoch:
             warn(
-                f"data: the loader ended after {steps} steps, but the job counts {self._per_epoch} steps as one epoch. From now "
-                "on, the job's epochs do not line up with the loader's: each epoch starts at the batch where the previous one "
-                "stopped"
+                f"data: the loader ended after {steps} steps, but fit expected {self._per_epoch} steps per epoch. The training "
+                f"continues, and still counts every {self._per_epoch} steps as one epoch, so an epoch may now start in the "
+                "middle of the data"
             )
             self._by_passes = False
 

@@ -42,7 +42,9 @@ class Fitting:
         arrays = {name: self._joined(i, [piece[i] for piece in step]) for i, name in enumerate(train.files)}
         for place, (name, x) in zip(self._places, arrays.items(), strict=True):
             if x.dtype in (np.int32, np.int64) and IGNORED not in train.integers[name] and IGNORED in x:
-                raise Misfit(f"data: {place} has the label {IGNORED}, unlike the first batches")
+                raise Misfit(
+                    f"data: {place} has the label {IGNORED} (PyTorch's ignore_index), which did not occur in the first batches"
+                )
         return arrays
 
     def _check_shapes(self, piece: list[Any]) -> None:

@@ -63,9 +63,10 @@ class _Absent:
 
     def _refuse(self, *_: Any, **__: Any) -> NoReturn:
         raise InvalidJob(
-            f"the step reads {describe(self._place)}, which is not a tensor with a row for each record. Convert it to such a "
-            "tensor in the dataset or the collate_fn: pad targets of different lengths and add a mask, or repeat a number with "
-            f"torch.full([len(x)], value). If the value weights a loss, give that loss reduction='none'{present_line()}"
+            f"your training step reads {describe(self._place)}, which is not a tensor with a row for each record. Only such "
+            "tensors are sent to the workers. Convert it in the dataset or the collate_fn. For targets of different lengths, "
+            "pad them and add a mask. For a single number, use torch.full([len(x)], value). If the value is a weight for a "
+            f"loss, give that loss reduction='none'{present_line()}"
         )
 
     def __getattr__(self, name: str) -> NoReturn:

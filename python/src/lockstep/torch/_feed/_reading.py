@@ -304,15 +304,15 @@ class Splits:
         draws = min(epochs, self._training.draws or max(least, _DRAWN_BYTES // max(size, 1)))
         if draws < least:
             warn(
-                f"draws={draws} repeats the first {draws * records} records throughout the training, and never uses the others; "
-                f"pass draws={least} to use them too"
+                f"with draws={draws}, the training repeats the first {draws * records} records, and never uses the others; pass "
+                f"draws={least} to train on all records"
             )
         elif draws < epochs and not self._training.draws:
             warn(
-                f"data may differ from epoch to epoch, but only {draws} of the {epochs} epochs are drawn from the loader and "
-                f"saved to disk, and the training repeats them. Pass draws={epochs} to save all epochs, which takes "
-                f"{epochs * size / 1e9:.0f} GB. Alternatively, augment the data with the job's augment field, which needs no "
-                f"disk space{self._why_drawn}"
+                f"fit saves only {draws} of the {epochs} epochs from the loader to disk, and the training repeats them. If the "
+                f"loader's data differ from epoch to epoch, the model sees less variety. Pass draws={epochs} to save all "
+                f"epochs, which takes {epochs * size / 1e9:.0f} GB. Alternatively, augment the data with the job's augment "
+                f"field, which needs no disk space{self._why_drawn}"
             )
         self._check_space((draws - 1) * size)
         for epoch in range(1, draws):

@@ -78,7 +78,10 @@ class Stream:
     def skip_to(self, step: int) -> None:
         self.approach(step)
         if self.position > step:
-            raise Error(f"the training has gone back to step {step}, and data cannot be rewound; run the script again")
+            raise Error(
+                f"the training must be repeated from step {step}, but the loader cannot go back to that step; run the script "
+                "again"
+            )
         while self.position < step:
             self.next()
 

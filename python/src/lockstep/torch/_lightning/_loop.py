@@ -48,7 +48,10 @@ def train(trainer: Any, arguments: list[Any], fit: Callable[..., Model], options
     _review.check_trainer(trainer)
     overrides = options.get("overrides") or {}
     if adjusts(overrides, options) or changed_fields(overrides, options).keys() & {"epochs", "steps", "global_batch", "drop_last"}:
-        raise InvalidJob("Lightning counts the batches of its loader, so adjust and overrides cannot change their size or number; change the loader or the Trainer")
+        raise InvalidJob(
+            "with Lightning, adjust and overrides cannot change the batch size or the number of batches; change them in the "
+            "loader or the Trainer instead"
+        )
 
     options["precision"] = options.get("precision") or _review.PRECISIONS[trainer.precision]
     loop = _Loop(trainer, fit, options)
@@ -220,7 +223,10 @@ def _loader_of(trainer: Any) -> tuple[Any, tuple[int, int]]:
     """Return the training batches, and the records of a full batch and of an epoch's last one as far as they are known."""
     combined, loader = trainer.fit_loop._combined_loader, trainer.train_dataloader
     if any(isinstance(x, Iterator) for x in combined.flattened):
-        raise InvalidJob("the training batches come from an iterator, but fit must read the first ones twice; put them into an IterableDataset")
+        raise InvalidJob(
+            "the training data is an iterator, which can be read only once, but fit must read the first batches twice; wrap "
+            "the code that produces them in an IterableDataset"
+        )
     if trainer.accumulate_grad_batches > 1 and not getattr(loader, "batch_size", None):
         raise InvalidJob(
             "to accumulate batches, a job needs one DataLoader with a batch_size, but the training data is not such a loader; "
@@ -288,12 +294,12 @@ def _intervals(trainer: Any, per_epoch: int) -> list[int]:
         if rest or (is_global and per_epoch and trainer.num_training_batches % trainer.accumulate_grad_batches):
             if name != "val_check_interval" or not per_epoch:
                 raise InvalidJob(
-                    f"{name} ends within an update, between batches whose gradients are accumulated, and a job cannot pause "
-                    f"there; {UNACCUMULATED}"
+                    f"{name} would pause the training in the middle of a gradient accumulation, which is not supported; "
+                    f"{UNACCUMULATED}"
                 )
             warn(
-                f"{name} ends within an update, between batches whose gradients are accumulated, so the job must pause after "
-                f"every step, which is slow; to avoid that, {UNACCUMULATED}"
+                f"the training will be slow: {name} falls in the middle of a gradient accumulation, so the job must pause after "
+                f"every step. To avoid that, {UNACCUMULATED}"
             )
             found.append(1)
             continue
@@ -301,8 +307,8 @@ def _intervals(trainer: Any, per_epoch: int) -> list[int]:
         found.append(steps if is_global else math.gcd(steps, per_epoch) if per_epoch else 1)
         if found[-1] < steps:
             warn(
-                f"{name} does not divide an epoch, so the job must wait every {found[-1]} steps for this script, which is slow; "
-                f"use a number of batches that divides {trainer.num_training_batches}, or count them across epochs with "
-                "check_val_every_n_epoch=None"
+                f"the training will be slow: {name} does not divide the number of batches in an epoch, so the job must pause "
+                f"every {found[-1]} steps. Use a number of batches that divides {trainer.num_training_batches}, or count them "
+                "across epochs with check_val_every_n_epoch=None"
             )
     return sorted(set(filter(None, found)))

@@ -124,10 +124,16 @@ def check_hooks(trainer: Any) -> None:
         title = f"{type(owner).__name__}.{hook}"
         counters: list[str] = []
         if not _only_logs(getattr(owner, hook), module, counters):
-            raise InvalidJob(f"{title} may change the training in every step, but workers run no Python; let it only log, or {_BETWEEN_EPOCHS}")
+            raise InvalidJob(
+                f"{title} is not supported, because it seems to do more than log, and lockstep cannot run Python code between "
+                f"training steps. Keep only logging in that hook, or {_BETWEEN_EPOCHS}"
+            )
         _check_counters(trainer, owner, hook, counters)
         if hook not in _BATCH_HOOKS:
-            warn(f"{title} is not called, because the gradients stay on the workers")
+            warn(
+                f"the hook {title} will never be called, because the gradients are computed on the workers, and not in this "
+                "process"
+            )
 
 
 def check_monitors(trainer: Any, sampled: Sequence[str]) -> None:
@@ -150,8 +156,9 @@ def check_accumulation(network: Network) -> None:
         )
     if network.mixes_records:
         raise InvalidJob(
-            "the loss is not one mean or one sum over the records, as with a Dice loss or a masked mean that is added to another mean. "
-            f"Lightning computes it for each accumulated batch, but a job would compute it for the whole update; {UNACCUMULATED}"
+            "gradient accumulation is not supported with this loss, because it is not one mean or one sum over the records. "
+            "Examples are a Dice loss, or a masked mean added to another mean. Lightning computes the loss for each batch, but "
+            f"a job would compute it for all accumulated batches together; {UNACCUMULATED}"
         )
 
 
@@ -231,8 +238,8 @@ def _check_counters(trainer: Any, callback: Any, hook: str, counters: list[str])
 
             if hook in _UNCALLED_HOOKS and function.__code__.co_name not in _UNCALLED_HOOKS:
                 raise InvalidJob(
-                    f"{subject}, which {function.__qualname__} reads, but {hook} is not called, because the gradients stay on "
-                    "the workers; count in on_train_batch_end, or use trainer.global_step"
+                    f"{subject}, and {function.__qualname__} reads that value. It would be wrong, because lockstep never calls "
+                    f"{hook}. Count in on_train_batch_end, or use trainer.global_step"
                 )
             metrics = {text + suffix for text in _strings_beside(function, name) for suffix in ("", "_step", "_epoch")}
             for owner, monitor in _monitors(trainer):

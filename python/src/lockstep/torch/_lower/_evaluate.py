@@ -51,7 +51,7 @@ def value_of(node: Node, values: Values, records: int) -> Any:
     value = as_called(node, node.target(*args, **options))
     if value is None:
         raise refusal(node.args[0], (
-            f"is supported only without its result {node.args[1]} (counting from 0), but your code uses that result"
+            f"returns several values, and your code uses the one at index {node.args[1]}, which lockstep cannot compute"
         ))
     if isinstance(like, Tensor) and like.dim() != value.dim():  # with one record, squeeze also removes the axis of the batch
         return value.reshape([at(length, records) for length in like.shape])

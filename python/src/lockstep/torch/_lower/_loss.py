@@ -80,7 +80,9 @@ def total(node: Node, args: tuple[Any, ...], options: dict[str, Any], targets: s
     if name in _CLASSIFIERS and not (y := traced(named["target"])).is_floating_point():
         ignored, weight, classes = named["ignore_index"], named["weight"], named["self"].shape[1]
         if y.layer.kind == "target" and y.is_whole() and (wrong := targets - {ignored, *range(classes)}):
-            raise refusal(node, f"has the classes 0 to {classes - 1}, but the targets include {min(wrong)}")
+            raise refusal(node, (
+                f"got the target {min(wrong)}, but the module outputs scores only for the classes 0 to {classes - 1}"
+            ))
         if mean and (weight is not None or y.layer.kind != "target" or ignored in targets):
             counts = (y != ignored) * (1.0 if weight is None else weight[y.masked_fill(y == ignored, 0)])
             return Total(node.target(**named | {"reduction": SUM}), 0, counts.sum(), built_in)

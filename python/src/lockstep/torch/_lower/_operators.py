@@ -55,7 +55,10 @@ def _conformed(rule: Callable[..., Any]) -> Rule:
 
 def _without_overflow(x: Tensor) -> Tensor:
     if x.dtype in (torch.uint8, torch.int8, torch.int16):
-        raise Unsupported(f"computes in {x.dtype}, which wraps around, but jobs compute in float32; call float() first")
+        raise Unsupported(
+            f"is not supported for {x.dtype}, because that type wraps around on overflow, and lockstep computes in float32; "
+            "call float() on the tensor first"
+        )
     return x if x.is_floating_point() or x.dtype == torch.bool else _elementwise.defined_if(x.abs() < MAX_INDEX, x)
 
 
@@ -112,7 +115,7 @@ class Lowering(TorchDispatchMode):
         if rule and (result := rule(operator, *args, **options)) is not NotImplemented:
             return result
         if operator in self._decomposing:
-            raise Unsupported("has no counterpart in lockstep")
+            raise Unsupported("is not supported by lockstep")
         self._decomposing.append(operator)
         try:
             result = operator.decompose(*args, **options)
@@ -122,9 +125,9 @@ class Lowering(TorchDispatchMode):
             self._decomposing.pop()
         if result is NotImplemented:
             raise Unsupported(
-                f"needs {operator.overloadpacket}, which has no counterpart in lockstep"
+                f"needs {operator.overloadpacket}, which is not supported by lockstep"
                 if self._decomposing
-                else "has no counterpart in lockstep"
+                else "is not supported by lockstep"
             )
         return result
 
@@ -133,6 +136,6 @@ class Lowering(TorchDispatchMode):
         """Overwrite an intermediate result of a decomposition. The captured graph itself has no such operators."""
         x, new = args[0], getattr(torch.ops.aten, name[:-1])(*args, **options)
         if not isinstance(x, Traced) or not isinstance(new, Traced) or new.shape != x.shape:
-            raise Unsupported("has no counterpart in lockstep")
+            raise Unsupported("is not supported by lockstep")
         x.layer, x.strides, x.offset = new.layer, new.strides, new.offset
         return x

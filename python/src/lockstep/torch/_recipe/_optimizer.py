@@ -70,10 +70,16 @@ class Optimizer:
         self._group_of = {id(p): own for own, group in zip(groups, optimizer.param_groups, strict=True) for p in group["params"]}
         self._groups = list(dict.fromkeys(self._group_of[id(t)] for t in tensors.values() if self.trains(t)))
         if schedule.scheduler is not None and not any(group.lr for group in groups):
-            raise InvalidJob("scheduler: the rate is 0 in every step; check scheduler_step, and create a new scheduler if this one has ended")
+            raise InvalidJob(
+                "scheduler: the learning rate would be 0 in every step. If this scheduler has already reached its end, create "
+                "a new one. Otherwise check scheduler_step"
+            )
         self._clip = _clipping(clip_norm)
         if self._clip and (name := next((name for name, t in tensors.items() if t.requires_grad and not self.trains(t)), None)):
-            warn(f"clip_norm: the norm leaves out parameters that are not trained, such as {name}; to get the same norm in PyTorch, set requires_grad=False on them")
+            warn(
+                "clip_norm: gradient clipping may differ from PyTorch's, because lockstep leaves parameters that are not "
+                f"trained, such as {name}, out of the norm. To make both agree, set requires_grad=False on those parameters"
+            )
         if clip_value:
             self._clip["clip_value"] = float(clip_value)
 

@@ -120,13 +120,16 @@ class Schedule:
                     row[:] = groups[0]["lr"] if isinstance(self.scheduler, RateFunction) else before
                     self._calls += 1
         except Exception as error:  # noqa: BLE001 - the trained model must not be lost
-            warn(f"scheduler: the model is trained, but the scheduler could not be advanced: {error!r}")
+            warn(
+                "scheduler: the training succeeded, but your scheduler object is not up to date, because its step() raised "
+                f"{error!r}"
+            )
             return
 
         if not np.allclose(rates, self._values[first:last, :, 0], rtol=1e-6, atol=0):
             warn(
-                "scheduler: it now gives other rates than those that fit recorded before the training, and the job has used the "
-                "recorded ones. Make the learning rate depend only on the step"
+                "scheduler: its learning rates have changed since fit recorded them before the training. The job has used the "
+                "recorded rates. Make the learning rate depend only on the step"
             )
 
     @contextmanager
@@ -233,7 +236,10 @@ def _check(scheduler: Any, optimizer: optim.Optimizer, overrides: Mapping[str, A
         raise InvalidJob("scheduler: it belongs to another optimizer; create it from the optimizer that you pass to fit")
     for key in overrides:
         if key.partition(".")[0] in ("schedule", "groups", "epochs", "steps", "global_batch"):
-            raise InvalidJob(f"overrides: with {key}, the steps would not get the rates of the scheduler; remove one of the two")
+            raise InvalidJob(
+                f"overrides: {key} cannot be combined with scheduler=, because the job would no longer follow the scheduler's "
+                "learning rates; remove the override or the scheduler"
+            )
 
 
 def _lengths(scheduler: Any) -> set[int | None]:
@@ -253,8 +259,8 @@ def _interval(scheduler: Any, interval: str | None, steps: int, steps_per_epoch:
     if steps_per_epoch == 1 or isinstance(scheduler, RateFunction) or _lengths(scheduler) == {steps}:
         return "batch"
     raise InvalidJob(
-        f"scheduler: {type(scheduler).__name__} does not say when your loop calls its step(), so fit cannot tell whether that is "
-        'after each batch or each epoch; add scheduler_step="batch" or scheduler_step="epoch"'
+        f"scheduler: fit cannot tell whether to step this {type(scheduler).__name__} after each batch or after each epoch; "
+        'add scheduler_step="batch" or scheduler_step="epoch"'
     )
 
 
@@ -314,5 +320,8 @@ def _record(scheduler: Any, optimizer: optim.Optimizer, calls: int) -> Curve:
                 )
     values[(values < 0) & (values > -1e-12)] = 0  # by rounding
     if len(wrong := np.argwhere(~np.isfinite(values) | (values < 0))):
-        raise InvalidJob(f"scheduler: after {wrong[0, 0]} of {calls} calls it gives the invalid value {values[tuple(wrong[0])]}; check its length and scheduler_step")
+        raise InvalidJob(
+            f"scheduler: it gives the invalid value {values[tuple(wrong[0])]} after {wrong[0, 0]} of {calls} calls of its "
+            "step(). Check that the schedule is long enough, and that scheduler_step is right"
+        )
     return values

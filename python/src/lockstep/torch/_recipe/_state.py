@@ -43,7 +43,10 @@ class State:
         replacing = [key for key in overrides if key.split(".")[0] == "optimizer" and key.count(".") < 2]
         if self._carried and replacing:
             self._carried = False
-            warn(f"with the override {replacing[0]}, the job neither reads nor updates the optimizer's state, such as momentum")
+            warn(
+                f"the override {replacing[0]} replaces the settings of your PyTorch optimizer, so the job neither reads nor "
+                "updates that optimizer's state, such as momentum"
+            )
 
     def flags(self) -> dict[str, Any]:
         """Return the flags with which the program fetches the state."""

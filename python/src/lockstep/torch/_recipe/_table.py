@@ -32,9 +32,15 @@ def tables(curves: Sequence[Curve]) -> list[dict[str, Any]]:
         found = [_table(period, len(curve), tolerance) for period, curve in zip(periods, curves, strict=True)]
         if all(found) and len(json.dumps(found)) <= _MAX_BYTES:
             if tolerance > _HARMLESS:
-                warn(f"scheduler: to fit into a job file, its rates are approximated within {100 * tolerance:g} %")
+                warn(
+                    f"scheduler: its learning rates are approximated within {100 * tolerance:g} %, because the exact schedule "
+                    "is too large to store in a job"
+                )
             return found
-    raise InvalidJob("scheduler: its rates are too irregular to fit into a job file; let it change them less often, as once per epoch")
+    raise InvalidJob(
+        "scheduler: its learning rates are too irregular to store in a job; change the rate less often, for example once per "
+        "epoch"
+    )
 
 
 def _period(curve: Curve) -> Curve:

@@ -49,7 +49,7 @@ class History:
         """Replace Trainer._save_checkpoint."""
         if self._is_overtaken():
             warn(
-                f"another call has saved later checkpoints in {self._output}, so this call of fit neither saves nor deletes "
+                f"another call of fit has saved later checkpoints in {self._output}, so this call neither saves nor deletes "
                 "checkpoints"
             )
             return

@@ -92,7 +92,10 @@ def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options
         )
         return output
     if options.get("out") and trainer.args.load_best_model_at_end and trainer.state.best_global_step not in (None, output.global_step):
-        warn("the file given as out= has the weights of the last step; the best ones are in trainer.model, which trainer.save_model writes")
+        warn(
+            "the file given as out= has the weights of the last step, not those of the best checkpoint. To save the best "
+            "weights, call trainer.save_model"
+        )
 
     loop.model.metrics |= output.metrics
     vars(loop.model).update(global_step=output.global_step, training_loss=output.training_loss)

@@ -88,7 +88,10 @@ class Loss:
 
         counts = int(count is not None and self._needs_count(batch, loss))
         if self._sft and counts and not is_same(self._trial(batch, 1), loss):
-            raise InvalidJob("SFTTrainer computes another loss than the model itself; use the Trainer of transformers, with your own compute_loss")
+            raise InvalidJob(
+                "fit does not support this SFTTrainer, because its loss differs from the loss that the model returns; use "
+                "transformers.Trainer with your own compute_loss instead"
+            )
 
         batches = trainer.args.gradient_accumulation_steps
         if batches == 1:
@@ -116,9 +119,9 @@ class Loss:
         copies = self._trial(_copied(dict(batch)), 1)
         if is_same(copies, loss):
             warn(
-                f"gradient_accumulation_steps={batches}: the job takes one mean of the loss over all accumulated batches, "
-                "whereas the Trainer takes a mean for each batch. The results differ only if the last update has fewer records, "
-                "or for batches with unequal numbers or weights of labels"
+                f"gradient_accumulation_steps={batches}: the loss may differ from the Trainer's. The job averages it over all "
+                "accumulated batches together, whereas the Trainer averages each batch separately. This matters only if the "
+                "last update has fewer records, or if batches differ in the number or weights of their labels"
             )
             return _Formula(batches, counts if is_same(part, loss) else batches)
         if is_same(copies, _COPIES * loss) and is_same(part, loss):

@@ -70,9 +70,9 @@ class Reports:
         """Implement Follower. The job has the whole training, and the Trainer counts its updates, as it would on more devices."""
         trainer = self._trainer
         warn(
-            f"the plan has {plan.steps} steps of {plan.global_batch} records in place of the Trainer's {trainer.state.max_steps} "
-            "steps, because of adjust. global_step counts the new steps, and logging_steps, eval_steps and save_steps are "
-            "rescaled to match. resume_from_checkpoint cannot continue from the checkpoints of this training"
+            f"adjust has changed the training to {plan.steps} steps of {plan.global_batch} records in place of the Trainer's "
+            f"{trainer.state.max_steps} steps. global_step counts the new steps, and logging_steps, eval_steps and save_steps "
+            "are rescaled to match. resume_from_checkpoint cannot continue from the checkpoints of this training"
         )
         state, records = trainer.state, trainer.args.train_batch_size * trainer.args.gradient_accumulation_steps
         self._own_intervals = {name: getattr(state, name) for name in ("logging_steps", "eval_steps", "save_steps")}
@@ -169,9 +169,9 @@ class Reports:
 
         trainer.args.save_total_limit = None  # it could delete the best checkpoint
         warn(
-            "this call continues a job that is already under way, as after an interruption, but output_dir lacks its evaluations "
-            f"before step {step}. Early stopping and the choice of the best model ignore those evaluations, and save_total_limit "
-            "deletes nothing. Pass fresh=True to start from the beginning"
+            f"fit is continuing an earlier training, but output_dir lacks the evaluation results from before step {step}. Early "
+            "stopping and the choice of the best model ignore those evaluations, and save_total_limit deletes nothing. Pass "
+            "fresh=True to start from the beginning"
         )
 
     def _write(self) -> None:
@@ -243,6 +243,6 @@ class Reports:
 
         if trainer.control.should_training_stop and not was_stopping and not has_weights:
             warn(
-                f"a callback has asked to stop after step {step}, but the job does not pause at logging steps, so it stops after "
-                f"step {self._next_wait(step)}"
+                f"a callback has asked to stop after step {step}, but the job cannot stop at a step where it only logs. It "
+                f"stops after step {self._next_wait(step)} instead"
             )

@@ -65,9 +65,9 @@ def check_checkpoint(trainer: Any, checkpoint: Any) -> None:
         checkpoint = sys.modules["transformers.trainer_utils"].get_last_checkpoint(trainer.args.output_dir)
     if isinstance(checkpoint, str | Path) and Path(checkpoint, _PLAN).exists():
         raise InvalidJob(
-            f"resume_from_checkpoint: {checkpoint} is from a plan with adjust, which changed the batch size, learning rate and "
-            "number of steps, so the Trainer cannot continue from it. To continue an interrupted job, repeat the call without "
-            "resume_from_checkpoint. To start a new training, load the checkpoint's weights"
+            f"resume_from_checkpoint: the Trainer cannot continue from {checkpoint}, because that training used adjust, which "
+            "changed the batch size, learning rate and number of steps. To continue an interrupted job, repeat the call "
+            "without resume_from_checkpoint. To start a new training, load the checkpoint's weights"
         )
 
 

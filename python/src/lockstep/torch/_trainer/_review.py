@@ -77,8 +77,8 @@ def _check_trl(trainer: Any) -> None:
     args = trainer.args
     if not ancestor(trainer, "trl", "SFTTrainer"):
         raise InvalidJob(
-            f"of TRL's trainers, fit supports only SFTTrainer; {type(trainer).__name__} generates text or pairs the rows of a batch. "
-            "For a loss on pairs, put both texts into one record, and call fit with the model and step="
+            f"fit does not support {type(trainer).__name__}; SFTTrainer is the only TRL trainer that it supports. To train with "
+            "a loss on pairs of texts, put both texts into one record, and call fit with the model and step="
         )
     if args.loss_type not in ("nll", "chunked_nll"):
         raise InvalidJob(f'the Trainer\'s loss_type="{args.loss_type}" is not supported; use "nll"')
@@ -88,8 +88,8 @@ def _check_trl(trainer: Any) -> None:
     layers = set(getattr(trainer.model.config.get_text_config(), "layer_types", None) or ()) - {"full_attention", "sliding_attention"}
     if layers and args.packing and joins_texts(trainer):
         raise InvalidJob(
-            f"a job cannot keep packed texts apart in {min(layers)} layers; remove packing, which is not needed for speed, since "
-            "workers skip the padding"
+            f"packing is not supported for a model with {min(layers)} layers, because they would mix the packed texts. Remove "
+            "packing. It is not needed for speed, because workers skip the padding"
         )
 
 
@@ -158,8 +158,8 @@ def late_seed(trainer: Any) -> str:
         return ""
 
     caveat = (
-        "a new process continues this training only if it calls transformers.set_seed before it creates the model; "
-        "the Trainer sets its own seed too late for that"
+        "running the script again will not continue this training. To make it resumable, call transformers.set_seed before you "
+        "create the model; the Trainer sets its own seed too late"
     )
     for name, x in unseeded:
         loaded = getattr(x, "_is_hf_initialized", False)  # by from_pretrained; resized embeddings keep this mark

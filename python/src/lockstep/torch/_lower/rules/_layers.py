@@ -105,10 +105,10 @@ def _convolution(x: Tensor, weight: Tensor, bias: Tensor | None, *settings: Any)
         return _convolution(images, weight.flatten(1, 2), bias, *flat).transpose(0, 1).unsqueeze(0)
     out = torch.convolution(_meta(x), _meta(weight), None, *settings).shape
     if rank == 3 or (tensors := parts_for(x, weight=weight)) is None:
+        if transposed and rank == 3:
+            raise Unsupported("is a 3D transposed convolution, which is not supported")
         if transposed:
-            raise Unsupported(
-                "is a transposed convolution that is 3D or has a weight computed in the forward pass, and neither is supported"
-            )
+            raise Unsupported("is a transposed convolution whose weight is computed in the forward pass, which is not supported")
         padded = functional.pad(x, [n for n in reversed(padding) for _ in range(2)])
         starts = product(*(range(0, k * d, d) for k, d in zip(weight.shape[2:], dilation, strict=True)))
         shifts = [
@@ -238,8 +238,10 @@ def _batch_norm(
         assert center is not None and spread is not None
         scale = _affine((spread + epsilon).rsqrt(), weight, None)
         return _affine(x, scale, _affine(-center * scale, None, bias), x.dim() - 2), None, None, mean, variance
-    if statistics is None or (train and statistics and not 0 < momentum <= 1):
-        raise Unsupported("must be part of the module, with buffers for its statistics and a momentum above 0")
+    if statistics is None:
+        raise Unsupported("is supported only as part of the module, with its running statistics registered as buffers")
+    if train and statistics and not 0 < momentum <= 1:
+        raise Unsupported(f"is supported only with a momentum above 0 and at most 1, but its momentum is {momentum}")
     channels = x.transpose(0, 1)
     source = stored(channels, x.shape[1:] if x.shape[0] == 1 else channels.shape)
     fields = (

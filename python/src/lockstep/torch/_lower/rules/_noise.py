@@ -60,8 +60,8 @@ def _integers(*args: Any, **_: Any) -> Tensor:
     choices, limit = integer_range(args), MAX_INDEX - _MAX_CHOICES
     if not choices or max(choices.stop, 0) - min(choices.start, 0) > limit:
         raise Unsupported(
-            f"has bounds that are not supported. They must be plain numbers that are at most {limit} away from each other and "
-            "from 0, because jobs compute in float32"
+            "has bounds that are not supported. Give them as plain integers. The range that covers both bounds and 0 may span "
+            f"at most {limit}, because lockstep computes in float32"
         )
     return _choice(args[0].shape if isinstance(args[0], Tensor) else args[-1], len(choices)) + choices.start
 
