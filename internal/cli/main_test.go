@@ -53,6 +53,7 @@ func TestUsageErrors(t *testing.T) {
 		{"train a.csv --batch_size 8", "did you mean --batch-size?"},
 		{"train a.csv --lr abc", `"--lr" flag: must be a number`},
 		{"validate " + bad + " --set learning_rate=0.1", "--set lr=0.1"},
+		{"validate " + bad + " --set mode=full", "--set model.mode=full"},
 		{"logs", "name a job"},
 		{"runs export --mlflow a --tensorboard b", "cannot be combined"},
 		{"jobs --epochs 3", "`lockstep jobs --help`"},

@@ -19,13 +19,15 @@ func Expand(path string) string {
 	return path
 }
 
-// Guess returns the short name that a user probably means by an unknown flag or field, or "" if there is none.
+// Guess returns the short name or the path that a user probably means by an unknown flag or field, or "" if there is none.
 func Guess(word string) string {
 	switch word {
 	case "learning_rate", "learning-rate":
 		return "lr"
 	case "batch", "batch-size", "batch_size", "batchsize":
 		return "batch_size"
+	case "mode":
+		return "model.mode"
 	}
 	return ""
 }
