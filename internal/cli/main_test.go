@@ -53,6 +53,7 @@ func TestUsageErrors(t *testing.T) {
 		{"train a.csv --batch_size 8", "did you mean --batch-size?"},
 		{"train a.csv --lr abc", `"--lr" flag: must be a number`},
 		{"validate " + bad + " --set learning_rate=0.1", "--set lr=0.1"},
+		{"validate " + bad + " --set mode=full", "--set model.mode=full"},
 		{"logs", "name a job"},
 		{"runs export --mlflow a --tensorboard b", "cannot be combined"},
 		{"jobs --epochs 3", "`lockstep jobs --help`"},
@@ -281,7 +282,7 @@ func TestCertsKeepRoles(t *testing.T) {
 	if role, err := secure.RoleIn(filepath.Join(dir, "c1.pem")); err != nil || role != secure.Machine {
 		t.Errorf("c1 has the role %s, %v", role, err)
 	}
-	if _, err := typed(t, "certs", "--dir", dir, "vera=10.0.0.1"); err == nil || !strings.Contains(err.Error(), "cannot list hosts") {
+	if _, err := typed(t, "certs", "--dir", dir, "vera=10.0.0.1"); err == nil || !strings.Contains(err.Error(), "cannot add hosts") {
 		t.Errorf("a user with hosts: %v", err)
 	}
 	if err := os.WriteFile(vera, nil, 0o600); err != nil {

@@ -143,13 +143,13 @@ func TestMistakesWithPretrainedModels(t *testing.T) {
 		"model.mode=half":                   "frozen",
 		"model.output=tokens":               "not a language model",
 		"data.length=100":                   "reads at most 74 tokens",
-		"data.length=2":                     "no text fits",
+		"data.length=2":                     "2 tokens is too short",
 		"data.columns={category: category}": "has 0 columns of type text",
 		"data.columns={text: text, other: category, category: category}":    "name it in data.inputs",
 		"data={format: text, train: texts.csv}":                             "format",
 		"model=[{pretrained: bert}, {pretrained: bert}]":                    "a unique name",
 		"model=[{residual: [{pretrained: bert}]}]":                          "cannot be inside a block",
-		"model=[{pretrained: {model: bert, tie: other}}]":                   "not the name of an earlier entry",
+		"model=[{pretrained: {model: bert, tie: other}}]":                   "no earlier layer has that name",
 		"model={pretrained: bert, sha256: " + strings.Repeat("a", 64) + "}": "but the job requires aaaa",
 	} {
 		if _, err := prepareFineTuning(t, root, fineTuning, set); err == nil || !strings.Contains(err.Error(), want) {
