@@ -7,8 +7,9 @@ import "math"
 //
 // The pixels of a lane are split into runs, as the rows are in GemmLanesMixed. Within a run, each channel of dy has one
 // quantization scale, and so has each channel of x. The pixels are not balanced, because a pixel of x meets a different
-// pixel of dy for every tap. A NaN or Inf turns at least the gradients that depend on it into NaN. The gradient is
-// computed separately for each lane and then added, even if it is accumulated in float32.
+// pixel of dy for every tap. A NaN, an Inf, or a value whose square overflows turns at least the gradients that depend
+// on it into NaN. The gradient is computed separately for each lane and then added, even if it is accumulated in
+// float32.
 func (e *Engine) ConvBackwardWeightLanesTaps(dst *Grad, x, dy []float32, c Conv, rows []int) {
 	const op = "ConvBackwardWeightLanesTaps"
 	c = c.full()
@@ -200,7 +201,7 @@ func (q *tapTokens) tokenRows(w *worker, t *mixedTerm, src []float32, v tapView,
 	s.index, s.factors = s.index[:4*words], grow(s.factors, 4*words)[:4*words]
 	clear(s.factors)
 
-	read := interval{math.MaxInt, 0}
+	lowest := math.MaxInt
 	for quarter := range 4 {
 		token := first + quarter*t.used
 		n, i, j := token/g.size(), token/g.wide%g.high, token%g.wide
@@ -208,7 +209,7 @@ func (q *tapTokens) tokenRows(w *worker, t *mixedTerm, src []float32, v tapView,
 			if h, col := v.top+i*v.strideH, v.left+j*v.strideW; uint(h) < uint(v.height) && uint(col) < uint(v.width) {
 				pixel := (n*v.height+h)*v.width + col
 				s.index[at], s.factors[at] = pixel, 1
-				read = interval{min(read.from, pixel), max(read.to, pixel+1)}
+				lowest = min(lowest, pixel)
 			}
 
 			token, j = token+1, j+1
@@ -222,17 +223,13 @@ func (q *tapTokens) tokenRows(w *worker, t *mixedTerm, src []float32, v tapView,
 	}
 
 	// The other tokens need some row to multiply by 0. If the tap reads only padding, take the first of the run's image.
-	if read.len() <= 0 {
-		read.from = first / g.size() * v.height * v.width
-		read.to = read.from + 1
+	if lowest == math.MaxInt {
+		lowest = first / g.size() * v.height * v.width
 	}
 	for at, factor := range s.factors {
 		if factor == 0 {
-			s.index[at] = read.from
+			s.index[at] = lowest
 		}
 	}
-
-	// The quantizing kernels may overlook a NaN or Inf in a pixel, but not in a factor.
-	s.factors[0] += float32(0 * w.sum32(src[read.from*v.channels:read.to*v.channels]))
-	return tokenRows{src: src, step: v.channels, factors: s.factors, tokens: interval{0, 4 * words}, index: s.index}
+	return tokenRows{src: src, step: v.channels, factors: s.factors, tokens: interval{0, 4 * words}, index: s.index, unchecked: true}
 }

@@ -13,6 +13,8 @@ type tokenRows struct {
 	tokens  interval
 	// index holds the row of src for each token. If it is nil, each token is the row with its own number.
 	index []int
+	// unchecked means that the factors are not NaN where the tokens have a NaN or Inf, so scaleColumns must find those.
+	unchecked bool
 }
 
 // wordBytes returns the usual distance in bytes between the rows of consecutive words, for prefetching.
@@ -57,25 +59,47 @@ func (w *worker) quantizeColumns(r *tokenRows, words, groups int, units []float3
 // scaleColumns computes the quantization scale of each column of the tokens, for quantizeColumns. It stores the scales
 // in the "units" slice, and their reciprocals in "inverses".
 func (w *worker) scaleColumns(r *tokenRows, groups int, units, inverses []float32, ofB bool) {
-	s, v, tops, poison := &w.mixed, w.resetVec(len(units)), w.k.opTopsOfA, float32(0)
+	s, tops, poison := &w.mixed, w.k.opTopsOfA, float32(0)
 	if ofB {
 		tops = w.k.opTopsOfB
 	}
-	s.squares = grow(s.squares, 3*mixedRow)
-	greatest := s.squares[:len(units)]
+
+	s.squares = grow(s.squares, 4*mixedRow)
+	row := func(i int) []float32 { return s.squares[i*mixedRow:][:len(units)] }
+	greatest, first, second, broken := row(0), row(1), row(2), row(3)
 	clear(units)
 	clear(greatest)
-	v.p, v.a, v.q, v.r = start(units), start(greatest), start(s.squares[mixedRow:]), start(s.squares[2*mixedRow:])
-	v.s8 = uint64(groups) * r.wordBytes() // This is the prefetch distance: the next four tokens of the same group.
+	clear(broken)
+
 	for group := range groups {
+		v := w.resetVec(len(units))
+		v.p, v.a, v.q, v.r = start(units), start(greatest), start(first), start(second)
+		v.s8 = uint64(groups) * r.wordBytes() // This is the prefetch distance: the next four tokens of the same group.
 		v.s4 = 0
 		for at := r.tokens.from + 4*group; at < r.tokens.to; at += 4 * groups {
 			poison += v.setTokens(r, at)
 			tops(v)
 			v.s4 = math.MaxUint32
 		}
+
+		// A maximum may overlook a NaN, but a sum of squares keeps it. Looking there saves a pass over the tokens.
+		if r.unchecked {
+			w.markNotFinite(broken, first)
+			w.markNotFinite(broken, second)
+		}
+	}
+
+	if r.unchecked {
+		w.add(units, broken)
 	}
 	w.setUnits(units, inverses, units, greatest, 1, poison, ofB)
+}
+
+// markNotFinite sets dst to NaN wherever x is NaN or Inf, by adding 0*x.
+func (w *worker) markNotFinite(dst, x []float32) {
+	v := w.resetVec(len(dst))
+	v.p, v.x, v.y, v.s0 = start(dst), start(x), start(dst), bits(0)
+	w.k.opAxpy(v)
 }
 
 // setTokens prepares a kernel call that processes four tokens at once, starting at the given one. It points the kernel's

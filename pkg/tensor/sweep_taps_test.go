@@ -1,6 +1,9 @@
 package tensor
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // sweepConvTaps compares convolutions by taps, in all layouts, with their definitions.
 func sweepConvTaps(c *trial) {
@@ -160,30 +163,30 @@ func (d tapDefinition) columns(src []float32, v tapView, run interval, halo int,
 		run.to = pieces(run.to, 1, grid.size())
 	}
 
-	pixels, read := make([][]float32, 4*(quarter+halo)), interval{math.MaxInt, 0}
+	pixels, onlyPadding := make([][]float32, 4*(quarter+halo)), true
 	for i := range pixels {
 		token := run.from + i%4*quarter + i/4
 		n, h, w := token/grid.size(), v.top+token/grid.wide%grid.high*v.strideH, v.left+token%grid.wide*v.strideW
-		if pixels[i] = f32(v.channels); token < run.to && 0 <= h && h < v.height && 0 <= w && w < v.width {
-			at := (n*v.height+h)*v.width + w
-			pixels[i], read = pixelOf(src, v.images, n, h, w), interval{min(read.from, at), max(read.to, at+1)}
+		pixels[i] = f32(v.channels)
+		if token < run.to && 0 <= h && h < v.height && 0 <= w && w < v.width {
+			pixels[i], onlyPadding = pixelOf(src, v.images, n, h, w), false
 		}
 	}
-	if read.len() <= 0 {
-		first := run.from / grid.size() * v.height * v.width
-		read = interval{first, first + 1}
-	}
-	broken := math.IsNaN(float64(0 * d.e.pool.workers[0].sum32(src[read.from*v.channels:read.to*v.channels])))
 
+	notFinite := func(x float32) bool { return math.IsNaN(float64(0 * x)) }
 	for ch := range v.channels {
 		column, squares := f32(len(pixels)), f32(2*pieceCount(quarter, groupWords))
 		for i, pixel := range pixels {
 			column[i] = pixel[ch]
 			squares[i/2%len(squares)] = fma32(column[i], column[i], squares[i/2%len(squares)])
 		}
-		if lines = append(lines, defineLine(column, squares, 1, ofA)); broken {
-			lines[ch].unit = nan32
+
+		line := defineLine(column, squares, 1, ofA)
+		// A tap that reads only padding multiplies the first pixel of the image by 0.
+		if slices.ContainsFunc(squares, notFinite) || onlyPadding && notFinite(pixelOf(src, v.images, run.from/grid.size(), 0, 0)[ch]) {
+			line.unit = nan32
 		}
+		lines = append(lines, line)
 	}
 	return lines
 }
