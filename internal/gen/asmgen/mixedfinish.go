@@ -9,6 +9,8 @@ import (
 
 // finishingKernels writes two variants of the VNNI kernel t, which scale the sums while they are in registers instead of
 // storing them as integers. It returns the Go source of the fields of tensor.mixedKernel that hold these variants.
+//
+// The kernel without VNNI has no such variants, because they made its convolutions about 3% slower on a Zen 3.
 func (t mixedTile) finishingKernels(f layout) (fields string) {
 	for _, variant := range []struct {
 		field, name string
