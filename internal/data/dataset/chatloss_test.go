@@ -67,7 +67,7 @@ func TestRecordsThatAllRulesReadAlike(t *testing.T) {
 	for _, c := range []struct{ file, content, want, warning string }{
 		{"a.jsonl", corrected(`"content": "bb", "train": true, "loss_weight": 1.0, "masked": false, "loss": null`), bothAnswers, ""},
 		{"a.jsonl", corrected(`"content": "bb", "loss_weight": 0.5`), bothAnswers, `masks are ignored in 1 conversation (this is the first): "loss_weight".`},
-		{"a.jsonl", corrected(`"content": "bb", "train_detail": [{"train": false}, {"train": true}]`), bothAnswers, `: "train_detail";`},
+		{"a.jsonl", corrected(`"content": "bb", "train_detail": [{"train": false}, {"train": true}]`), bothAnswers, `: "train_detail".`},
 		{"a.jsonl", corrected(`"content": [{"type": "text", "text": "b", "weight": 0}, {"type": "text", "text": "b"}]`),
 			strings.Replace(bothAnswers, "bb", "b\nb", 1), `"weight" on a part`},
 		{"a.jsonl", strings.Replace(twoTurns, `"c"`, `"c", "train": true`, 1), bothAnswers, `"train" on a message of the user`},
@@ -77,8 +77,8 @@ func TestRecordsThatAllRulesReadAlike(t *testing.T) {
 		{"a.jsonl", `{"instruction": "a", "output": "new", "text": "q a r old"}`, "^[q a r old$]", `to train on the conversation, remove "text"`},
 		{"a.jsonl", `{"text": "b"}` + "\n" + `{"instruction": "", "output": "", "text": ""}`, "^[b$]", `are ignored in 1 line`},
 		{"a.jsonl", `{"instruction": "a", "text": "b"}`, "^[b$]", `are ignored in 1 line (this is the first): "instruction"`},
-		{"a.jsonl", `{"loss_mask": [0, 0, 0, 1], ` + twoTurns[1:], bothAnswers, `masks are ignored in 1 conversation (this is the first): "loss_mask" on the record;`},
-		{"a.jsonl", corrected(`"content": "bb", "loss_mask": [0, 1]`), bothAnswers, `: "loss_mask";`},
+		{"a.jsonl", `{"loss_mask": [0, 0, 0, 1], ` + twoTurns[1:], bothAnswers, `masks are ignored in 1 conversation (this is the first): "loss_mask" on the record.`},
+		{"a.jsonl", corrected(`"content": "bb", "loss_mask": [0, 1]`), bothAnswers, `: "loss_mask".`},
 		{"a.jsonl", `{"prompt": "[{'from':'gpt','value':''}]", "completion": "b"}`, "^?___from___gpt___value______$\n![b$]", "is read as a single message"},
 		{"a.jsonl", corrected(`"content": "bb", "weight": 0, "loss": 1`), secondAnswer, `contradict each other in 1 conversation (this is the first): "weight" against "loss"`},
 

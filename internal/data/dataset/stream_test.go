@@ -164,7 +164,7 @@ func TestValues(t *testing.T) {
 		"a slice":      {csvSection, row{"area": []int{1}, "where": "north", "age": 1}, `column "area" has an unsupported type: it is a list of integers`},
 		"a list":       {csvSection, row{"area": []any{1, 2}, "where": "north", "age": 1}, `column "area" must be one number, but it is a list`},
 		"a category":   {csvSection, row{"area": 1, "where": "nort", "age": 1}, `category "nort" is not in the training set`},
-		"short window": {series, []row{first}, "window of 2 rows, but the record has 1 row"},
+		"short window": {series, []row{first}, "2 rows of history, but the record has 1 row"},
 		"few pixels":   {idxSection, []byte{1}, "has 1 pixel, but the model expects 8"},
 		"large image":  {idxSection, image.NewGray(image.Rect(0, 0, 9, 9)), "the image has 9 x 9 pixels"},
 		"text":         {idxSection, "seven", "8 pixels, but it is a string"},

@@ -73,7 +73,7 @@ func TestFusionsRefuse(t *testing.T) {
 		`"y" (Softmax): its axis is -1; only the last`:                            graphOf(numbers(), nil, op("Softmax", "x", "y")),
 		`"y" (Div): it divides by zero`:                                           graphOf(numbers(4), []onnx.Tensor{number("z", 0)}, op("Div", "x z", "y")),
 		`"y" (Relu): its output "y" is already defined`:                           graphOf(numbers(4), nil, op("Tanh", "x", "y"), op("Relu", "y", "y")),
-		`"half" (Div): its constant of shape [1] does n`:                          graphOf(tokens(1, 3), lists, op("Div", "x 2", "half"), op("Gather", "table half", "y")),
+		`"half" (Div): lockstep cannot apply its constant of shape [1]`:           graphOf(tokens(1, 3), lists, op("Div", "x 2", "half"), op("Gather", "table half", "y")),
 		`"d" (Sub): input 1 must be a constant`: graphOf(numbers(4), lists, op("ReduceMean", "x", "r", onnx.AttrInts("axes", -1)), op("Sub", "x r", "d"), op("Pow", "two d", "p"),
 			op("ReduceMean", "p", "v", onnx.AttrInts("axes", -1)), op("Add", "v two", "a"), op("Sqrt", "a", "s"), op("Div", "d s", "q"), op("Mul", "q g", "m"), op("Add", "m g", "y")),
 	} {

@@ -303,7 +303,7 @@ func TestChangedTrainingContinues(t *testing.T) {
 	longer := []string{"--set", fmt.Sprint("epochs=", deskEpochs+2), "--set", "priority=1", "--set", "workers.min=3"}
 	d.train("--set", longer[1], "--runs", "none", "--out", "want").ends(0)
 	d.train().interrupted()
-	out := d.train("--set", "schedule=cosine", "--runs", "none").interrupted("!continuing", "step 2 a different learning rate", "start.weights=")
+	out := d.train("--set", "schedule=cosine", "--runs", "none").interrupted("!continuing", "step 2 would now have a different learning rate", "start.weights=")
 	command := regexp.MustCompile("`lockstep (train [^`]*)`").FindStringSubmatch(out)[1]
 	d.start(append(strings.Fields(command), "--workers", "1")...).interrupted("continuing", "!warning")
 	d.train(longer...).interrupted(`changed \(epochs, priority, workers.min\), but that does not affect the finished steps`, fmt.Sprint(`continuing.* of `, deskSteps+300), "!warning")
