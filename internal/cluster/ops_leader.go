@@ -59,7 +59,7 @@ func (o *Start) apply(s *State, c Command) (string, error) {
 		}
 		if o.Generation <= j.Generation {
 			return fmt.Errorf("%w: the leader did not assign these workers, because the job's workers had just changed. "+
-				"It will reschedule the job automatically (planned worker set %d, current set %d)", ErrStale, o.Generation, j.Generation)
+				"It will reschedule the job automatically (planned generation %d, current generation %d)", ErrStale, o.Generation, j.Generation)
 		}
 		if err := o.check(s, j); err != nil {
 			return err
@@ -220,7 +220,7 @@ func (o *Hold) apply(s *State, c Command) (string, error) {
 		}
 		if o.Generation != j.Generation {
 			return fmt.Errorf("%w: the leader did not pause the job, because the job's workers had just changed. "+
-				"It will reschedule the job automatically (expected worker set %d, current set %d)", ErrStale, o.Generation, j.Generation)
+				"It will reschedule the job automatically (expected generation %d, current generation %d)", ErrStale, o.Generation, j.Generation)
 		}
 		j.crashed(s, c, o.Crashes)
 		if j.Phase == Running && !c.version1 {

@@ -227,7 +227,7 @@ func (o *Rewind) apply(s *State, c Command) (string, error) {
 			return fmt.Errorf("%w: the job was not rolled back to an earlier checkpoint, because it has already ended", ErrStale)
 		case o.Generation != j.Generation:
 			return fmt.Errorf("%w: the job was not rolled back to an earlier checkpoint, because its workers had just changed "+
-				"(expected worker set %d, current set %d)", ErrStale, o.Generation, j.Generation)
+				"(expected generation %d, current generation %d)", ErrStale, o.Generation, j.Generation)
 		case j.Floor() == nil:
 			return fmt.Errorf("%w: the job was not rolled back, because it has no checkpoint", ErrStale)
 		}

@@ -18,7 +18,7 @@ import (
 func (j *Job) current(generation uint64) error {
 	if !j.Phase.Holds() || generation != j.Generation {
 		return fmt.Errorf("%w: a worker's report was ignored, because the job has stopped or changed workers since then "+
-			"(the report is for worker set %d; the job is %s with set %d)", ErrStale, generation, j.Phase, j.Generation)
+			"(the report is for generation %d; the job is %s at generation %d)", ErrStale, generation, j.Phase, j.Generation)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func (*Vacate) kind() string { return "vacate" }
 func (o *Vacate) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if o.Generation != j.Generation || !j.Turn.Saving {
-			return fmt.Errorf("%w: the job's workers (set %d) were not released, "+
+			return fmt.Errorf("%w: the job's workers (generation %d) were not released, "+
 				"because the job is no longer being suspended or its workers have changed", ErrStale, o.Generation)
 		}
 		j.dropWarnings(nil)
