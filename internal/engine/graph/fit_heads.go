@@ -85,7 +85,7 @@ func (p headFitter) fitLosses() {
 	p.Judged().Logits = p.Heads[0].Logits
 	for _, n := range p.Nodes {
 		if n.Loss && p.MultiOutput() {
-			p.errs.Addf(n.path, "a job with several outputs cannot use a %s layer, because that layer adds a loss of its own. Use `loss` "+
+			p.errs.Addf(n.path, "a job with `outputs` cannot use a %s layer, because that layer adds a loss of its own. Use `loss` "+
 				"instead of `outputs`", n.Kind)
 		}
 	}
