@@ -66,7 +66,7 @@ def test_a_term_that_follows_the_scheduler(weight: Callable[[Any], float]) -> No
     script = Script()
     scheduler = lr_scheduler.CosineAnnealingLR(script.optimizer, 12)
     first = scheduler.state_dict()
-    with refused("follows the scheduler.*penalty = weight"):
+    with refused("changes during the training .the scheduler.*penalty = weight"):
         script.save(step=step, scheduler=scheduler, scheduler_step="batch")
     assert scheduler.state_dict() == first and script.optimizer.param_groups[0]["lr"] == 0.1
 
@@ -85,12 +85,12 @@ class LightningModule(nn.Linear):
 
 def test_a_term_that_follows_lightnings_step() -> None:
     script = Script(module := LightningModule(4, 1))
-    with refused("follows global_step.*module.global_step > 5"):
+    with refused("changes during the training .global_step.*module.global_step > 5"):
         script.save(step=lambda batch: script.loss(batch) * (2 if module.global_step > 5 else 1))
     assert module.global_step == 0
 
     module._trainer = trainer = type("Trainer", (), {"__module__": "lightning.pytorch", "global_step": 0, "current_epoch": 0})()
-    with refused("follows global_step.*trainer.current_epoch"):
+    with refused("changes during the training .global_step.*trainer.current_epoch"):
         script.save(step=lambda batch: script.loss(batch) * (1 + trainer.current_epoch))
 
 
@@ -100,7 +100,7 @@ def test_a_counter_in_a_container() -> None:
         return script.loss(batch) * (1 if state["calls"] < 1000 else 2)
 
     script, state = Script(), {"calls": 0}
-    with refused("follows state.'calls'.*< 1000 else"):
+    with refused("changes during the training .state.'calls'.*< 1000 else"):
         script.save(step=step, epochs=500)
 
 

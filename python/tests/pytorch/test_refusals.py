@@ -44,7 +44,7 @@ MODULES: dict[str, tuple[Callable[..., Tensor], str]] = {
     "unknown": (lambda x: x.sort()[0], "aten.sort is not supported"),
     "ghost batches": (lambda x: x[:3].mean(0) + x, "aten.slice mixes the records"),
     "place in the batch": (lambda x: x[torch.arange(x.shape[0]) % 16], "aten.remainder depends on the position"),
-    "bytes": (lambda x: x * ((x > 0).byte() - 128), "aten.sub computes in torch.uint8"),
+    "bytes": (lambda x: x * ((x > 0).byte() - 128), "aten.sub is not supported for torch.uint8"),
     "hook": (lambda x: (x.register_hook(lambda g: g.clamp(-99, 99)), x)[1], "registers a hook"),
     "half": (lambda x: x.half().float(), "float16"),
 }
