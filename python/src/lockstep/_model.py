@@ -80,7 +80,7 @@ class Model:
         if self._snapshot and self.weights_sha256 and self._snapshot.sha256() != self.weights_sha256:
             raise Error(
                 f"cannot unpickle the model, because its file {self._path} now contains a different model. Restore the original "
-                f"file, whose SHA-256 is {self.weights_sha256}"
+                f"file, whose weights_sha256 is {self.weights_sha256}"
             )
 
     @overload
