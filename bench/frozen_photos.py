@@ -4,13 +4,13 @@
 
 FOLDER has one subfolder of JPEG files for each class. Each run is a new process that uses all cores, and is timed from
 its start until it has written the model. lockstep starts with empty caches. PyTorch computes the features of every photo
-once, and trains a linear head on them for as many epochs as lockstep. The programs hold out different test photos, so
-their accuracies are only roughly comparable.
+once, and trains a linear head on them for as many epochs as lockstep. Both programs test on every fifth photo.
 """
 
 import argparse
 import json
 import os
+import shutil
 import statistics
 import subprocess
 import sys
@@ -43,6 +43,14 @@ def load(model: str) -> tuple[Any, Callable[[Any], Any]]:
     return network, lambda pixels: network((pixels - mean) / deviation)
 
 
+def split(folder: Path, into: Path) -> None:
+    """Copy every fifth photo to the subfolder "test", and the others to the subfolder "train"."""
+    for i, file in enumerate(sorted(folder.glob("*/*.jpg"))):
+        destination = into / ("train" if i % 5 else "test") / file.parent.name
+        destination.mkdir(parents=True, exist_ok=True)
+        shutil.copy(file, destination)
+
+
 def train_in_pytorch(folder: Path, model: str, autocast: bool, epochs: int, out: Path) -> float:
     """Train a head on the frozen network, save the whole model, and return its test accuracy."""
     import numpy as np
@@ -50,7 +58,7 @@ def train_in_pytorch(folder: Path, model: str, autocast: bool, epochs: int, out:
     from PIL import Image
     from safetensors.torch import save_file
 
-    files = sorted(folder.glob("*/*.jpg"))
+    files = sorted(folder.glob("*/*/*.jpg"))
     classes = sorted({file.parent.name for file in files})
     y = torch.tensor([classes.index(file.parent.name) for file in files])
     network, features = load(model)
@@ -64,8 +72,7 @@ def train_in_pytorch(folder: Path, model: str, autocast: bool, epochs: int, out:
     x = torch.cat(batches)
 
     torch.manual_seed(0)
-    order = torch.randperm(len(x))
-    test, train = order[: len(x) // 5], order[len(x) // 5 :]
+    test, train = (torch.tensor([i for i, file in enumerate(files) if file.parents[1].name == part]) for part in ("test", "train"))
     head = torch.nn.Linear(x.shape[1], len(classes))
     optimizer = torch.optim.AdamW(head.parameters(), lr=0.005)
     for _ in range(epochs):
@@ -93,7 +100,7 @@ def timed(command: list[str]) -> tuple[float, Any]:
 
 def compare(lockstep: Path, folder: Path, model: str, pairs: int, settings: list[str], flags: list[str]) -> None:
     """Run both programs in turns, and print a table of their times. The settings are for lockstep, and the flags for PyTorch's run."""
-    job = [str(folder), "--model", f"hf://{model}", "--json", *(f"--set={setting}" for setting in settings)]
+    job = [str(folder / "train"), "--test", str(folder / "test"), "--model", f"hf://{model}", "--json", *(f"--set={setting}" for setting in settings)]
     # Validating downloads the model, and loads it into the page cache for both programs.
     plan = subprocess.run([lockstep, "validate", *job], stdout=subprocess.PIPE, check=True)
     epochs = json.loads(plan.stdout)["epochs"]
@@ -117,12 +124,15 @@ def main() -> None:
     parser.add_argument("--float32", action="store_true", help="turn autocast off, for a CPU without bfloat16 instructions")
     parser.add_argument("--pairs", type=int, default=3, help="the number of runs of each program")
     parser.add_argument("--set", action="append", default=[], help="a change to lockstep's job")
-    parser.add_argument("--pytorch", type=int, metavar="EPOCHS", help="train only in PyTorch, for this many epochs")
+    parser.add_argument("--pytorch", type=int, metavar="EPOCHS", help="train only in PyTorch, for this many epochs, on a folder that is already split")
     args = parser.parse_args()
     if args.pytorch:
         print(train_in_pytorch(args.folder, args.model, not args.float32, args.pytorch, Path("model.safetensors")))
-    else:
-        compare(args.lockstep.resolve(), args.folder.resolve(), args.model, args.pairs, args.set, ["--float32"] if args.float32 else [])
+        return
+
+    with tempfile.TemporaryDirectory() as photos:
+        split(args.folder, Path(photos))
+        compare(args.lockstep.resolve(), Path(photos), args.model, args.pairs, args.set, ["--float32"] if args.float32 else [])
 
 
 if __name__ == "__main__":
