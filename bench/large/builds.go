@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 
@@ -107,4 +108,12 @@ func (b builds) compare(ctx context.Context, w io.Writer, t task) error {
 		}
 	}
 	return nil
+}
+
+// digits formats a rate with at least three significant digits.
+func digits(x float64) string {
+	if x == 0 {
+		return "–"
+	}
+	return fmt.Sprintf("%.*f", max(0, 2-int(math.Floor(math.Log10(x)))), x)
 }

@@ -33,9 +33,9 @@ const (
 // bar is one bar of the chart, which shows the result for one network on one CPU.
 type bar struct {
 	title string
-	// precision is lockstep's default precision, and opponent is the PyTorch setting with the fastest steps.
+	// precision is lockstep's default precision, and opponent is the PyTorch setting with the fastest whole job.
 	precision, opponent string
-	// ratios holds lockstep's throughput divided by PyTorch's, for each pair of runs.
+	// ratios holds PyTorch's time divided by lockstep's, for each pair of runs.
 	ratios []float64
 }
 
@@ -54,15 +54,13 @@ func writeChart() error {
 	return os.WriteFile(chartFile, chart(all), 0o644)
 }
 
-// readBars reads the recorded results of all CPUs from the repository. It keeps only the results of the most recently
-// measured commit.
+// readBars reads the recorded results of all CPUs from the repository.
 func readBars(repository fs.FS) (all []cpuBars, err error) {
 	names, err := fs.Glob(repository, resultsDir+"/*.json")
 	if err != nil {
 		return nil, err
 	}
 
-	var files []results
 	for _, name := range names {
 		var recorded results
 		text, err := fs.ReadFile(repository, name)
@@ -72,12 +70,7 @@ func readBars(repository fs.FS) (all []cpuBars, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
-		files = append(files, recorded)
-	}
-
-	commit := lastCommit(files)
-	for _, recorded := range files {
-		if c := recorded.bars(commit); len(c.bars) > 0 {
+		if c := recorded.bars(); len(c.bars) > 0 {
 			all = append(all, c)
 		}
 	}
@@ -87,35 +80,14 @@ func readBars(repository fs.FS) (all []cpuBars, err error) {
 	return all, nil
 }
 
-// lastCommit returns the most recently measured commit that covers more than half as many networks as the best-covered
-// commit. This keeps a partial rerun of a few networks from replacing the whole chart.
-func lastCommit(files []results) string {
-	count, most := map[conditions]int{}, 0
-	for _, recorded := range files {
-		for _, r := range recorded {
-			c := conditions{Date: r.Conditions.Date, Commit: r.Conditions.Commit}
-			count[c] = max(count[c], len(recorded.bars(c.Commit).bars))
-			most = max(most, count[c])
-		}
-	}
-
-	var last conditions
-	for c, n := range count {
-		if 2*n > most && cmp.Or(cmp.Compare(c.Date, last.Date), cmp.Compare(c.Commit, last.Commit)) > 0 {
-			last = c
-		}
-	}
-	return last.Commit
-}
-
-// bars returns a bar for each network that was measured at the given commit, with enough steps for a reliable
-// throughput. It leaves out the job with a shared prompt, whose speedup needs an explanation.
-func (all results) bars(commit string) (c cpuBars) {
+// bars returns a bar for each network whose job had enough steps. It leaves out the job with a shared prompt, whose
+// speedup needs an explanation.
+func (all results) bars() (c cpuBars) {
 	for _, n := range networks() {
-		if r, ok := all[n.name]; ok && r.Conditions.Commit == commit && !r.Work.short() && n.group != promptsGroup {
-			_, peer := r.opponents()
+		if r, ok := all[n.name]; ok && !r.Work.short() && n.group != promptsGroup {
+			peer, _ := r.opponents()
 			c.cpu = r.Conditions.CPU
-			c.bars = append(c.bars, bar{n.title, r.precision(), r.settingOf(peer), r.ratios(r.byDefault(), peer, stepRate)})
+			c.bars = append(c.bars, bar{n.title, r.precision(), r.settingOf(peer), r.ratios(peer, r.byDefault(), seconds)})
 		}
 	}
 	slices.SortStableFunc(c.bars, func(a, b bar) int { return cmp.Compare(bench.Median(b.ratios), bench.Median(a.ratios)) })
@@ -141,8 +113,8 @@ func chart(all []cpuBars) []byte {
 	fmt.Fprintf(&w, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%[1]d" font-family="sans-serif" font-size="13" fill="#24292f">
 <rect width="100%%" height="100%%" rx="6" fill="#fff"/>
 `, chartWidth, bottom+chartFoot)
-	drawText(&w, 16, 26, `font-weight="bold" font-size="15"`, "Training steps per second, relative to PyTorch's fastest setting")
-	drawText(&w, 16, 46, `fill="#57606a"`, "Each bar names lockstep's default precision and PyTorch's setting. Bars are medians, and lines span the runs.")
+	drawText(&w, 16, 26, `font-weight="bold" font-size="15"`, "Speedup of whole jobs over PyTorch's fastest setting")
+	drawText(&w, 16, 46, `fill="#57606a"`, "Each bar names lockstep's default precision and PyTorch's setting. With several runs, a line shows their range.")
 	y := chartTop
 	for _, c := range all {
 		drawText(&w, 16, y+17, `font-weight="bold"`, c.cpu)

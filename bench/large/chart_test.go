@@ -24,27 +24,10 @@ func TestChartShowsTheRecordedResults(t *testing.T) {
 func TestChartHasSteadyJobsInTheirDefaultPrecision(t *testing.T) {
 	measured := func(steps int, mixedByDefault bool) result {
 		return result{Work: work{Steps: steps}, MixedByDefault: mixedByDefault, Trial: trial{"default": 1},
-			Runs: map[string][]run{ours: {{Rate: 1}}, mixed: {{Rate: 3}}, theirs: {{Rate: 2}}}}
+			Runs: map[string][]run{ours: {{Seconds: 6}}, mixed: {{Seconds: 2}}, theirs: {{Seconds: 3}}}}
 	}
-	got := results{"resnet18": measured(13, false), "vit": measured(20, true), "smollm2": measured(12, true)}.bars("").bars
+	got := results{"resnet18": measured(13, false), "vit": measured(20, true), "smollm2": measured(12, true)}.bars().bars
 	if want := []bar{{"ViT-B/16, full", "mixed", "float32, default BLAS", []float64{1.5}}, {"ResNet-18", "float32", "float32, default BLAS", []float64{0.5}}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("bars %v, want %v", got, want)
-	}
-}
-
-func TestChartShowsOneBuild(t *testing.T) {
-	measured := func(date, commit string) result {
-		return result{Conditions: conditions{Date: date, Commit: commit}, Work: work{Steps: 13}, Runs: map[string][]run{ours: {{Rate: 1}}, theirs: {{Rate: 2}}}}
-	}
-	recorded := results{"resnet18": measured("2026-12-30", "old"), "vit": measured("2027-01-01", "new")}
-
-	got := recorded.bars(lastCommit([]results{recorded})).bars
-	if len(got) != 1 || got[0].title != "ViT-B/16, full" {
-		t.Errorf("bars %v, want only the newer one", got)
-	}
-
-	recorded["smollm2"] = measured("2026-12-30", "old")
-	if commit := lastCommit([]results{recorded}); commit != "old" {
-		t.Errorf("the single network of %s has replaced two", commit)
 	}
 }

@@ -126,7 +126,7 @@ func TestResultsMerge(t *testing.T) {
 	}
 	var tables strings.Builder
 	all.report(&tables)
-	if want := "| *geometric mean of 2: group main* | | | | | **2.00** | | | | **1.50** | | | **0.25** |"; !strings.Contains(tables.String(), want) {
+	if want := "| *geometric mean of 2* | | | | | **2.00** | | **1.50** | **0.25** |"; !strings.Contains(tables.String(), want) {
 		t.Errorf("no line %s in\n%s", want, &tables)
 	}
 	if _, err := readResults(path, "another"); err == nil {
@@ -139,8 +139,8 @@ func TestTablesNameTheFastestSettings(t *testing.T) {
 		trial            trial
 		byDefault, mixed string
 	}{
-		{trial{"default": 2, "oneDNN": 3, bfloat16: 4}, "| float32, default BLAS | 1.0 | 2.0 | **2.00** (one pair) | float32, default BLAS | 3.00 | 2.00 | **1.50** (one pair) |", "| float32, default BLAS | 2.00 | **3.00** (one pair) |"},
-		{trial{"default": 3, "oneDNN": 2, bfloat16: 1}, "| bfloat16 autocast | 1.0 | 2.0 | **2.00** (one pair) | bfloat16 autocast | 3.00 | 4.00 | **0.75** (one pair) |", "| bfloat16 autocast | 4.00 | **1.50** (one pair) |"},
+		{trial{"default": 2, "oneDNN": 3, bfloat16: 4}, "| float32, default BLAS | 1.0 | 2.0 | **2.00** (one pair) | float32, default BLAS | **1.50** (one pair) |", "**3.00** (one pair) |"},
+		{trial{"default": 3, "oneDNN": 2, bfloat16: 1}, "| bfloat16 autocast | 1.0 | 2.0 | **2.00** (one pair) | bfloat16 autocast | **0.75** (one pair) |", "**1.50** (one pair) |"},
 	} {
 		rates := map[string]float64{setFloat32: 3, "precision=mixed": 6, "--setting=default": 2, "--setting=oneDNN": 2.5, "--setting=bfloat16": 4}
 		r := result{Work: work{Steps: minSteps}, Trial: c.trial, Runs: map[string][]run{}}
@@ -155,7 +155,7 @@ func TestTablesNameTheFastestSettings(t *testing.T) {
 		}
 		var tables strings.Builder
 		results{"minilm": r}.report(&tables)
-		for _, want := range []string{"16 tokens | float32 " + c.byDefault, "16 tokens | 6.00 " + c.mixed + " **2.00** (one pair) | **2.00** (one pair) | 1.00 |"} {
+		for _, want := range []string{"16 tokens | float32 " + c.byDefault, "16 tokens | lockstep, mixed | 1.0 | **2.00** (one pair) | " + c.mixed} {
 			if !strings.Contains(tables.String(), want) {
 				t.Errorf("no %s in\n%s", want, &tables)
 			}
@@ -173,7 +173,7 @@ func TestDefaultPrecisionLeads(t *testing.T) {
 		{true, false, "[[] [--setting=default] [precision=float32]]", "mixed", "3.00"},
 		{true, true, "[[] [--setting=default]]", "mixed", "3.00"},
 	} {
-		r := result{Work: work{Steps: 5}, MixedByDefault: c.mixedByDefault, OnlyDefault: c.onlyDefault, Runs: map[string][]run{}}
+		r := result{Work: work{Steps: 5}, MixedByDefault: c.mixedByDefault, Runs: map[string][]run{}}
 		var args [][]string
 		for _, s := range (comparison{onlyDefault: c.onlyDefault}).sides(task{mixedByDefault: c.mixedByDefault}, nil) {
 			args = append(args, s.args)
@@ -186,9 +186,9 @@ func TestDefaultPrecisionLeads(t *testing.T) {
 		results{"minilm": r, "smollm2": r}.report(&tables)
 		for text, want := range map[string]bool{
 			"(**only 5 steps**) | " + c.precision + " | float32, default BLAS (no trial) |": true,
-			"**" + c.ratio + "** (one pair) | 1 | 1 |":                                      true,
-			"not run":        c.onlyDefault,
-			"geometric mean": false,
+			"**" + c.ratio + "** (one pair) | **1.00** |":                                   true,
+			"## Other settings": !c.onlyDefault,
+			"geometric mean":    false,
 		} {
 			if strings.Contains(tables.String(), text) != want {
 				t.Errorf("%+v: the presence of %q should be %v in\n%s", c, text, want, &tables)
@@ -199,7 +199,7 @@ func TestDefaultPrecisionLeads(t *testing.T) {
 
 func TestJobAndStepsHaveTheirOwnOpponents(t *testing.T) {
 	c := comparison{onlyDefault: true, compile: true, otherBuilds: []string{"old"}}
-	r := result{Work: work{Steps: minSteps}, OnlyDefault: true, Trial: trial{"default": 2, bfloat16: 1}, Runs: map[string][]run{
+	r := result{Work: work{Steps: minSteps}, Trial: trial{"default": 2, bfloat16: 1}, Runs: map[string][]run{
 		ours:                          {{Seconds: 10, Rate: 12}},
 		"lockstep, build old":         {{Seconds: 16, Rate: 9}},
 		"bfloat16 autocast":           {{Seconds: 20, Rate: 4}},
@@ -218,8 +218,8 @@ func TestJobAndStepsHaveTheirOwnOpponents(t *testing.T) {
 	var tables strings.Builder
 	results{"minilm": r}.report(&tables)
 	for _, want := range []string{
-		"| bfloat16 autocast | 10.0 | 20.0 | **2.00** (one pair) | bfloat16 autocast, compiled | 12.0 | 6.00 | **2.00** (one pair) |",
-		"| lockstep, build old | 16.0 | **1.25** (one pair) | 9.00 | **1.50** (one pair) |",
+		"| bfloat16 autocast | 10.0 | 20.0 | **2.00** (one pair) | bfloat16 autocast, compiled | **2.00** (one pair) |",
+		"| lockstep, build old | 16.0 | **1.25** (one pair) | **1.50** (one pair) |",
 	} {
 		if !strings.Contains(tables.String(), want) {
 			t.Errorf("no %s in\n%s", want, &tables)

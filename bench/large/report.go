@@ -3,11 +3,9 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
@@ -44,11 +42,10 @@ func (all results) report(w io.Writer) {
 	}
 	if len(rows) > 0 {
 		reportSpeed(w, rows)
-		reportContestants(w, rows)
-		reportMixed(w, rows)
+		reportOtherRuns(w, rows)
 		reportPrompts(w, rows)
 		reportWork(w, rows)
-		reportConditions(w, rows)
+		reportCommands(w, rows)
 	}
 }
 
@@ -109,144 +106,96 @@ func (r result) settingOf(side string) string {
 
 func reportSpeed(w io.Writer, rows []row) {
 	fmt.Fprint(w, `
-The time from the command to the model on disk, of `+"`lockstep train`"+` and of a PyTorch script that does the same work.
-lockstep runs in the precision that the job gets with nothing set.
-It is compared with PyTorch's fastest setting of any precision, which is chosen separately for the whole job and for the steps.
-PyTorch is eager unless the setting says "compiled". Its memory is that of the fastest whole job.
-A speedup above 1 means that lockstep is faster; it includes the start-up of both programs.
-The step ratio compares the records per second of the same runs, after a warm-up and without evaluation.
-Ratios are medians over pairs of runs, with their range. [The method](../../large/README.md) has the details.
+The table compares `+"`lockstep train`"+` with nothing set against PyTorch's fastest setting, by [this method](../../large/README.md).
+The speedup covers the time from the command to the model on disk, and the step ratio covers only steady training steps. Above 1, lockstep is faster.
 `)
 	if anyShort(rows) {
 		fmt.Fprintf(w, "\n**Rows marked \"only N steps\" are rough**: a job needs %d steps to be sure of %d steady ones. They are in no mean, and not in the chart.\n", minSteps, minSteadySteps)
 	}
 	fmt.Fprint(w, `
-| network | lockstep's precision | PyTorch's fastest job | lockstep, s | PyTorch, s | **speedup** | PyTorch's fastest steps | lockstep, records/s | PyTorch, records/s | **step ratio** | lockstep, MB | PyTorch, MB | **memory ratio** |
-|---|---|---|---:|---:|---:|---|---:|---:|---:|---:|---:|---:|
+| network | lockstep's precision | PyTorch's fastest job | lockstep, s | PyTorch, s | **speedup** | PyTorch's fastest steps | **step ratio** | **memory ratio** |
+|---|---|---|---:|---:|---:|---|---:|---:|
 `)
-	first := 0
-	for i, r := range rows {
+	for _, r := range rows {
 		side := r.byDefault()
 		job, steps := r.opponents()
 		gains := r.gains(side)
-		fmt.Fprintf(w, "| %s | %s | %s | %.1f | %.1f | %s | %s | %s | %s | %s | %.0f | %.0f | **%.2f** |\n", r.label(), r.precision(),
+		fmt.Fprintf(w, "| %s | %s | %s | %.1f | %.1f | %s | %s | %s | **%.2f** |\n", r.label(), r.precision(),
 			r.settingOf(job), r.median(side, seconds), r.median(job, seconds), withRange(gains[0]),
-			r.settingOf(steps), digits(r.median(side, stepRate)), digits(r.median(steps, stepRate)), withRange(gains[1]),
-			r.median(side, megabytes), r.median(job, megabytes), bench.Median(gains[2]))
-		if i+1 == len(rows) || rows[i+1].group != r.group {
-			reportMean(w, "group "+r.group, rows[first:i+1])
-			first = i + 1
-		}
+			r.settingOf(steps), withRange(gains[1]), bench.Median(gains[2]))
 	}
-	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.group == tablesGroup || r.group == promptsGroup })
-	if len(rows) > 0 && rows[0].group != rows[len(rows)-1].group {
-		reportMean(w, "all but the recommenders", rows)
-	}
+	reportMean(w, rows)
 }
 
-func reportMean(w io.Writer, title string, rows []row) {
+// reportMean writes the geometric means of the ratios. It leaves out the jobs in which the programs do different
+// amounts of arithmetic, or hardly any.
+func reportMean(w io.Writer, rows []row) {
+	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.group == tablesGroup || r.group == promptsGroup })
 	// Omit the mean if any job was too short, because a mean of only the others could hide the worst case.
 	if len(rows) < 2 || anyShort(rows) {
 		return
 	}
+
 	var columns [3][]float64
 	for _, r := range rows {
 		for i, ratios := range r.gains(r.byDefault()) {
 			columns[i] = append(columns[i], bench.Median(ratios))
 		}
 	}
-	fmt.Fprintf(w, "| *geometric mean of %d: %s* | | | | | **%.2f** | | | | **%.2f** | | | **%.2f** |\n", len(rows), title,
+	fmt.Fprintf(w, "| *geometric mean of %d* | | | | | **%.2f** | | **%.2f** | **%.2f** |\n", len(rows),
 		stat.GeometricMean(columns[0], nil), stat.GeometricMean(columns[1], nil), stat.GeometricMean(columns[2], nil))
 }
 
-// reportContestants writes a table of every program and setting that ran.
-func reportContestants(w io.Writer, rows []row) {
-	fmt.Fprint(w, `
-## All runs
-
-The ratios compare each run with PyTorch at its fastest, as above. Other builds of lockstep run with their own defaults.
-torch.compile was not tried on a network that has no row for it.
-
-| network | program | s | **speedup** | records/s | **step ratio** | MB |
-|---|---|---:|---:|---:|---:|---:|
-`)
+// reportOtherRuns writes a table of the programs and settings whose times are not in the first table.
+func reportOtherRuns(w io.Writer, rows []row) {
+	var lines strings.Builder
 	for _, r := range rows {
+		job, _ := r.opponents()
 		for _, side := range slices.Sorted(maps.Keys(r.Runs)) {
+			if side == r.byDefault() || side == job {
+				continue
+			}
+
 			program, gains := side, r.gains(side)
 			if isPeer(side) {
 				program = "PyTorch, " + r.settingOf(side)
 			}
-			fmt.Fprintf(w, "| %s | %s | %.1f | %s | %s | %s | %.0f |\n", r.label(), program, r.median(side, seconds), withRange(gains[0]),
-				digits(r.median(side, stepRate)), withRange(gains[1]), r.median(side, megabytes))
+			fmt.Fprintf(&lines, "| %s | %s | %.1f | %s | %s | %.3f |\n", r.label(), program, r.median(side, seconds),
+				withRange(gains[0]), withRange(gains[1]), r.median(side, testLoss))
 		}
 		if r.CompileFailure != "" {
-			fmt.Fprintf(w, "| %s | PyTorch, compiled: torch.compile %s | | | | | |\n", r.label(), r.CompileFailure)
+			fmt.Fprintf(&lines, "| %s | PyTorch, compiled: torch.compile %s | | | | |\n", r.label(), r.CompileFailure)
 		}
 	}
-}
+	if lines.Len() == 0 {
+		return
+	}
 
-// reportMixed writes the table that compares lockstep's mixed precision with its own float32, and with PyTorch's
-// fastest setting.
-func reportMixed(w io.Writer, rows []row) {
 	fmt.Fprint(w, `
-## Mixed precision
+## Other settings
 
-lockstep with `+"`precision: mixed`"+`, against PyTorch in its fastest setting of any precision, and against its own float32.
+The ratios compare each run with PyTorch's fastest setting, as above. torch.compile was tried only where the command has `+"`-compile`"+`.
 
-| network | records/s | PyTorch's fastest steps | PyTorch, records/s | **step ratio to PyTorch** | **speedup over PyTorch** | **step ratio to float32** | memory over float32 | test loss, mixed / float32 | step ratio with both programs in float32 |
-|---|---:|---|---:|---:|---:|---:|---:|---:|---:|
-`)
-	for _, r := range rows {
-		missing := "failed"
-		if r.OnlyDefault {
-			missing = "not run"
-		}
-		if r.Runs[mixed] == nil {
-			fmt.Fprintf(w, "| %s | %s | | | | | | | | |\n", r.label(), missing)
-			continue
-		}
-		_, peer := r.opponents()
-		gains := r.gains(mixed)
-		fmt.Fprintf(w, "| %s | %s | %s | %s | %s | %s ", r.label(), digits(r.median(mixed, stepRate)),
-			r.settingOf(peer), digits(r.median(peer, stepRate)), withRange(gains[1]), withRange(gains[0]))
-		if r.Runs[ours] == nil || r.Runs[theirs] == nil {
-			fmt.Fprintf(w, "| %s | | | |\n", missing)
-			continue
-		}
-		fmt.Fprintf(w, "| %s | %.2f | %.3f / %.3f | %.2f |\n", withRange(r.ratios(mixed, ours, stepRate)), bench.Median(r.ratios(mixed, ours, megabytes)),
-			r.median(mixed, testLoss), r.median(ours, testLoss), bench.Median(r.ratios(ours, theirs, stepRate)))
-	}
+| network | program | s | **speedup** | **step ratio** | test loss |
+|---|---|---:|---:|---:|---:|
+`, lines.String())
 }
 
 func reportWork(w io.Writer, rows []row) {
 	fmt.Fprint(w, `
 ## The work
 
-The steps, epochs, records and parameters were checked to be equal in both programs, and so were the training tokens where a row counts them.
-PyTorch's numbers are from its fastest whole job. In rows with a first loss, which lockstep computes in float32, both start from the same weights and take the records in the same order.
-Test losses that differ by more than 5 % are bold. The other load is the number of cores that other programs used, in the worst run.
-Cells with two numbers are lockstep / PyTorch.
+Cells with two numbers are lockstep / PyTorch. Test losses that differ by more than 5 % are bold. The other load is the number of cores that other programs used, in the worst run.
 
-| network | batch | steps | epochs | training tokens | training records | test records | trained parameters | first loss | test loss | model file, MB | steps that lockstep repeated | s until the process ends | other load |
-|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
+| network | batch | steps | test records | test loss | other load |
+|---|---:|---:|---:|---:|---:|
 `)
 	for _, r := range rows {
 		side := r.byDefault()
 		peer, _ := r.opponents()
-		a, b := r.Runs[side][0], r.Runs[peer][0]
-		tokens, firstLosses, repeats := "–", "–", "–"
-		if r.Tokens > 0 {
-			tokens = fmt.Sprint(r.Tokens)
-		}
-		if r.FirstLoss != 0 {
-			firstLosses = fmt.Sprintf("%.4f / %.4f", r.FirstLoss, b.FirstLoss)
-		}
-		if a.Repeats != nil {
-			repeats = fmt.Sprint(*a.Repeats)
-		}
-		fmt.Fprintf(w, "| %s | %d | %d | %d | %s | %d | %d | %d | %s | %s | %.0f / %.0f | %s | %.1f / %.1f | %.2f / %.2f |\n", r.label(), r.Batch, r.Work.Steps, r.Work.Epochs,
-			tokens, r.Work.Records, r.Work.TestRecords, r.Work.Trained, firstLosses, testLosses(a.Loss, b.Loss), float64(a.Model)/1e6, float64(b.Model)/1e6, repeats,
-			r.median(side, toExit), r.median(peer, toExit), slices.Max(r.values(side, otherLoad)), slices.Max(r.values(peer, otherLoad)))
+		load := slices.Max(append(r.values(side, otherLoad), r.values(peer, otherLoad)...))
+		fmt.Fprintf(w, "| %s | %d | %d | %d | %s | %.2f |\n", r.label(), r.Batch, r.Work.Steps, r.Work.TestRecords,
+			testLosses(r.Runs[side][0].Loss, r.Runs[peer][0].Loss), load)
 	}
 }
 
@@ -257,25 +206,13 @@ func testLosses(a, b float64) string {
 	return fmt.Sprintf("**%.3f / %.3f**", a, b)
 }
 
-func reportConditions(w io.Writer, rows []row) {
-	var order []conditions
-	names := map[conditions][]string{}
+// reportCommands writes the commands that have measured the rows.
+func reportCommands(w io.Writer, rows []row) {
+	var commands []string
 	for _, r := range rows {
-		if names[r.Conditions] == nil {
-			order = append(order, r.Conditions)
+		if !slices.Contains(commands, r.Conditions.Command) {
+			commands = append(commands, r.Conditions.Command)
 		}
-		names[r.Conditions] = append(names[r.Conditions], r.name)
 	}
-	fmt.Fprint(w, "\n## Commands\n\n| rows | command | CPU | date | commit |\n|---|---|---|---|---|\n")
-	for _, c := range order {
-		fmt.Fprintf(w, "| %s | `%s` | %s | %s | %s |\n", strings.Join(names[c], ", "), c.Command, c.CPU, c.Date, cmp.Or(c.Commit, "not noted"))
-	}
-}
-
-// digits formats a rate with at least three significant digits.
-func digits(x float64) string {
-	if x == 0 {
-		return "–"
-	}
-	return fmt.Sprintf("%.*f", max(0, 2-int(math.Floor(math.Log10(x)))), x)
+	fmt.Fprintf(w, "\n## Commands\n\n```sh\n%s\n```\n", strings.Join(commands, "\n"))
 }

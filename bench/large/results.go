@@ -21,8 +21,7 @@ type result struct {
 	Batch          int              `json:"batch"`
 	Tokens         int              `json:"tokens,omitempty"` // total over all training steps
 	MixedByDefault bool             `json:"mixed_by_default,omitempty"`
-	OnlyDefault    bool             `json:"only_default,omitempty"` // OnlyDefault is true if lockstep ran only in its default precision.
-	FirstLoss      float64          `json:"first_loss,omitempty"`   // FirstLoss is lockstep's loss in the first training step.
+	FirstLoss      float64          `json:"first_loss,omitempty"` // FirstLoss is lockstep's loss in the first training step.
 	Trial          trial            `json:"trial"`
 	Runs           map[string][]run `json:"runs"` // Runs holds the repeated runs of each program and setting.
 	// CompileFailure tells why there is no run with torch.compile, if that was tried.

@@ -219,7 +219,7 @@ func (c comparison) chooseTrial(ctx context.Context, t task, recorded trial) (tr
 // the remaining ones continue. A failure of torch.compile is recorded in the result, and is not an error.
 func (c comparison) alternate(ctx context.Context, t task, trial trial) (r result, failed error) {
 	r = result{Work: t.work, Batch: t.batch, Tokens: t.start.tokens.Count, FirstLoss: t.start.loss,
-		MixedByDefault: t.mixedByDefault, OnlyDefault: c.onlyDefault, Trial: trial, Runs: map[string][]run{}}
+		MixedByDefault: t.mixedByDefault, Trial: trial, Runs: map[string][]run{}}
 	sides := c.sides(t, trial)
 	for pair := range c.pairs {
 		for _, s := range sides {

@@ -11,8 +11,8 @@ import (
 //go:embed commit.sh
 var commitScript string
 
-// Revision returns the commit of the git repository that contains the working directory, or "unknown". Every page of
-// benchmark results includes it.
+// Revision returns the commit of the git repository that contains the working directory, or "unknown". It identifies
+// the build in recorded measurements.
 func Revision() string {
 	out, err := exec.Command("sh", "-c", commitScript).Output()
 	if err != nil {

@@ -1,5 +1,5 @@
 // Package table is the common main function of the benchmarks that write a table of results. It handles the shared
-// flags, opens the output file, and writes a heading with the commit, the machine, its load and the versions. Each
+// flags, opens the output file, and writes a heading with the machine, its load and the versions. Each
 // benchmark adds its own flags, and writes its rows as they are measured.
 package table
 
@@ -50,7 +50,7 @@ func run(ctx context.Context, title string, prepare func(*flag.FlagSet) func(con
 		defer func() { err = errors.Join(err, f.Close()) }()
 		w = io.MultiWriter(f, w)
 	}
-	fmt.Fprintf(w, "# %s\n\nRun at commit %s.\n\n%s, %d cores%s, %s, %s.\n", title, Revision(), *machine, runtime.NumCPU(), load(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
+	fmt.Fprintf(w, "# %s\n\n%s, %d cores%s, %s, %s.\n", title, *machine, runtime.NumCPU(), load(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
 	return write(ctx, w)
 }
 
