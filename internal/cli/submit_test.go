@@ -80,7 +80,7 @@ func TestOtherFileAtTheSamePath(t *testing.T) {
 			var out strings.Builder
 			r := &pb.SubmitRequest{JobYaml: []byte(text), DataRoot: dir}
 			_, err = c.send.Submit(t.Context(), localCoordinator(t, func() { write(c.theirs) }), spec, r, &out)
-			if err != nil || blobstore.IsID(r.DataRoot) != c.uploaded || strings.Contains(out.String(), "t.csv differs") != c.warned {
+			if err != nil || blobstore.IsID(r.DataRoot) != c.uploaded || strings.Contains(out.String(), "t.csv has different content") != c.warned {
 				t.Errorf("data root %s, output %q, %v", r.DataRoot, &out, err)
 			}
 		})

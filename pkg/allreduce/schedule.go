@@ -23,7 +23,7 @@ func NewSchedule(rank, size, n int, o Options) (Schedule, error) {
 		return Schedule{}, fmt.Errorf("allreduce: there is no rank %d in a ring of %d members", rank, size)
 	}
 	if n < 1 {
-		return Schedule{}, fmt.Errorf("allreduce: a schedule needs at least 1 number to sum, but it got %d", n)
+		return Schedule{}, fmt.Errorf("allreduce: the vector to be summed must have at least 1 element, but its length is %d", n)
 	}
 	o, err := o.withDefaults(size)
 	if err != nil {

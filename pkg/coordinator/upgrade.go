@@ -112,7 +112,8 @@ func (c *Coordinator) canQueue(ctx context.Context, op *cluster.Submit) error {
 	}
 	// Try to raise the cluster's log version now, because a newly created cluster may not have raised it yet.
 	if err := c.upgrade(ctx); err != nil && c.fsm.Allows(op) != nil {
-		return fmt.Errorf("%w, and this job needs lockstep %s on every coordinator: %w. If only mixed or int8 precision makes the job need that release, you can use %s instead",
+		return fmt.Errorf("%w, and this job needs lockstep %s on every coordinator: %w. "+
+			"A job that needs the upgrade only for its mixed or int8 precision can run now with the older arithmetic: use %s",
 			cluster.ErrLogVersion, buildinfo.Number, err, remedy.Set("edition", edition.First))
 	}
 	return nil

@@ -13,7 +13,6 @@ func withoutFlags(message string) string {
 	return strings.NewReplacer(
 		"--target, --test, --model and the other flags for tables are", "Job.Pretrained or Job.Target is",
 		"each model with --set", "each model with Job.Set",
-		"--anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model", "Job.Anomalies finds unusual rows",
 		"--model:", "Job.Pretrained:",
 		"--model ", "Job.Pretrained ",
 		"--target ", "Job.Target ",

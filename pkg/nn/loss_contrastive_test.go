@@ -198,10 +198,10 @@ func TestMistakesWithContrastive(t *testing.T) {
 		"remove local_steps":           func(s *Spec, _ *Input) { n := makeNode("local_steps", "steps", 2); s.LocalSteps = &n },
 		"remove workers.records":       func(s *Spec, _ *Input) { s.InTurns = true },
 		"raise global_batch":           func(s *Spec, _ *Input) { s.GlobalBatch = 1 },
-		"out of query, answer":         func(_ *Spec, in *Input) { *in = textInputs("query", "answer") },
+		"one of query, answer":         func(_ *Spec, in *Input) { *in = textInputs("query", "answer") },
 		"choose two different inputs":  func(s *Spec, _ *Input) { s.Loss.Fields["positive"] = "anchor" },
 		"differs from anchor":          func(_ *Spec, in *Input) { in.Features[1].Tokens = 5 },
-		"reads only anchor":            func(s *Spec, _ *Input) { s.Model[0].From = from("positive") },
+		"the input anchor only":        func(s *Spec, _ *Input) { s.Model[0].From = from("positive") },
 		"cannot be shared":             func(s *Spec, _ *Input) { s.Model[2] = makeNode("batch_norm") },
 		"pool each with sequence_pool": func(s *Spec, _ *Input) { s.Model = s.Model[:1] },
 		"needs a class": func(s *Spec, in *Input) {

@@ -90,7 +90,7 @@ func TestUnfitFedBatches(t *testing.T) {
 		{0, fedArray("x", "F32", []float32{1, float32(math.NaN()), 3}), `record 2: array "x" has NaN`},
 		{0, fedArray("x", "F32", make([]float32, 6), 2), `expects: array "x" has the shape (3, 2)`},
 		{0, fedArray("x", "F64", make([]float32, 3)), "needs 24 bytes, but it has 12"},
-		{0, fedArray("x", "F32", make([]float32, 3), -1, -1), "a record must have 1 to"},
+		{0, fedArray("x", "F32", make([]float32, 3), -1, -1), "records are empty"},
 		{0, fedArray("z", "F32", make([]float32, 3)), `no array "x"`},
 		{1, fedArray("length", "I32", []int32{1, 10, 1}), "the lengths 1 to 9"},
 		{2, fedArray("y", "U8", []byte{0, 2, 0}), "the classes are 0 to 1"},

@@ -84,7 +84,7 @@ func TestGroupSplit(t *testing.T) {
 	for want, test := range map[string]map[string]any{
 		`did you mean "patient"?`:                   {"fraction": 0.2, "group": "patent"},
 		"this setting only applies when a fraction": {"path": "t.csv", "group": "patient"},
-		"no rows would be left for training":        {"fraction": 0.99, "group": "patient"},
+		"no rows are left for training":             {"fraction": 0.99, "group": "patient"},
 	} {
 		spec, err := Decode(with(section, map[string]any{"test": test}))
 		if err == nil {

@@ -91,7 +91,7 @@ func TestWriteRefuses(t *testing.T) {
 		"reserved":  {[]Tensor{{Name: "__metadata__", Shape: []int{0}}}, "must not be named"},
 		"negative":  {[]Tensor{{Name: "x", Shape: []int{-1}}}, "negative"},
 		"huge":      {[]Tensor{{Name: "x", Shape: []int{1 << 62, 1 << 62}}}, "too many"},
-		"two types": {[]Tensor{{Name: "x", Shape: []int{1}, F32: []float32{1}, I32: []int32{}}}, "2 types"},
+		"two types": {[]Tensor{{Name: "x", Shape: []int{1}, F32: []float32{1}, I32: []int32{}}}, "2 different types"},
 		"not UTF-8": {[]Tensor{{Name: "\xff", Shape: []int{0}}}, "UTF-8"},
 	} {
 		t.Run(name, func(t *testing.T) {

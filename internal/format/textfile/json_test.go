@@ -46,7 +46,7 @@ func TestJSONRows(t *testing.T) {
 		`{"train": [[1], [2]], "test": [[3]], "about": "numbers"}`:         "\n0 1\n0 2",
 		`{"records": [{"a": "é"}], "version": 1}`:                          "a\n0 é",
 		`{"a": 1, "b": [2, 3]}`:                                            "a|b\n0 1|[2, 3]",
-		`{"one": [[1]], "two": [[2]]}`:                                     "(one, two), and none is called train",
+		`{"one": [[1]], "two": [[2]]}`:                                     "has several lists of records (one, two), and none is called train; save the list that you want as a separate file",
 		`{"a": 1}` + "\n[2]":                                               "a\n1 1\nline 2 is not valid JSON for a table: this record is not an object, but other records are",
 		"[1]\n2":                                                           "\n1 1\nline 2 is not valid JSON for a table: this record is not a list, but other records are",
 		`{"a": NaN, "b": "\"NaN"}` + "\n" + `{"a": -Infinity, "b": [NaN]}`: "a|b\n1 -|\"NaN\n2 -inf|[null]",
@@ -193,7 +193,7 @@ func TestSplitFrames(t *testing.T) {
 		{frame, JSONOptions{Header: true, Columns: []string{"x"}}, "\n0 x|-\n0 y|2"},
 		{frame, JSONOptions{}, "\n0 x|-\n0 y|2"},
 		{`{"columns": ["a"], "data": [[1, 2]]}`, JSONOptions{Header: true}, `record 0 has 2 values, but "columns" names 1; correct it`},
-		{`{"columns": ["a", "a"], "data": [[1, 2]]}`, JSONOptions{Header: true}, `column "a" appears twice`},
+		{`{"columns": ["a", "a"], "data": [[1, 2]]}`, JSONOptions{Header: true}, `column "a" appears twice; rename one of the two`},
 	} {
 		if got := jsonRowsOf(t, c.text, c.o); got != c.want {
 			t.Errorf("%s with %+v gives %q, want %q", c.text, c.o, got, c.want)

@@ -68,7 +68,7 @@ func (c *Cluster) awaitReady(ctx context.Context, workers int, exits <-chan erro
 	}
 
 	coordinator := c.Process("c1")
-	return fmt.Errorf("the local cluster did not start: its processes do not answer, and have been idle for %s. "+
+	return fmt.Errorf("the processes that lockstep started on this machine do not answer, and have been idle for %s. "+
 		"Check that they are not suspended, and that no firewall blocks connections to %s%s",
 		limit, coordinator.Address, tail(coordinator.Log, coordinator.offset))
 }

@@ -154,7 +154,7 @@ func TestCacheTooSmallForAWindow(t *testing.T) {
 		for i := range 4 {
 			defer s.read(i).Close()
 		}
-		want := blobstore.Bytes(20*shardBytes) + " in total); raise --shard-cache to about 0.01"
+		want := blobstore.Bytes(20*shardBytes) + " in total; raise --shard-cache to about 0.01"
 		if _, err := s.Open(s.t.Context(), s.names[4]); !errors.Is(err, ErrTooSmall) || !strings.Contains(err.Error(), want) {
 			s.t.Error(err)
 		}

@@ -72,9 +72,9 @@ func (f *File) Text() ([]byte, error) {
 	text, err := f.command().Text()
 	if errors.Is(err, autojob.ErrNoTarget) {
 		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so %w", f.Path, err),
-			"`lockstep data "+remedy.ShellPath(f.localPath())+"` lists the columns. To train "+
-				"without a target, use --anomalies to find unusual rows, --user and --item to train a recommender, or --model to "+
-				"fine-tune a language model")
+			"`lockstep data "+remedy.ShellPath(f.localPath())+"` lists the columns"+
+				remedy.OnCommandLine("you can also train without a target: use --anomalies to find unusual rows, "+
+					"--user and --item to train a recommender, or --model to fine-tune a language model"))
 	}
 	return text, withHint(err)
 }

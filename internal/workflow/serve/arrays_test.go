@@ -61,7 +61,7 @@ func TestArraysAsListsAndTensors(t *testing.T) {
 		{"/predict", "x\n1\n", "send a JSON array", http.StatusUnsupportedMediaType},
 		{infer, fmt.Sprintf(input, `"data": [1, 2, 3]`), "has 3 elements", http.StatusBadRequest},
 		{infer, fmt.Sprintf(input, `"data": [1, 2, 3, "4"]`), "not a number", http.StatusBadRequest},
-		{infer, `{"inputs": [{"name": "x", "datatype": "FP32", "shape": [2, 2], "data": [1, 2, 3, 4]}]}`, "followed by [1 1 2 2]", http.StatusBadRequest},
+		{infer, `{"inputs": [{"name": "x", "datatype": "FP32", "shape": [2, 2], "data": [1, 2, 3, 4]}]}`, "must be [1 1 2 2]", http.StatusBadRequest},
 		{"/v2/models/m", "", `"shape":[-1,1,1,2,2]`, http.StatusOK},
 	} {
 		if w := send(s, c.path, c.body); w.Code != c.status || !strings.Contains(w.Body.String(), c.want) {

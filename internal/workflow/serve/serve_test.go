@@ -151,7 +151,7 @@ func TestBadRequestsNameTheField(t *testing.T) {
 		{table, infer, `{"outputs": [{"name": "y"}]}`, 400, `no output \"y\"; it has values`},
 		{table, infer, tensors(`"datatype": "FP32", "shape": [2], "data": [1, 2]`), 400, `input \"area\": the tensor has 2 records`},
 		{table, infer, tensors(`"datatype": "FP32", "shape": [1], "data": [1, 2]`), 400, `input \"area\": the tensor has 2 elements`},
-		{table, infer, tensors(`"datatype": "FP32", "shape": [-1], "data": []`), 400, `input \"area\": the tensor has the shape`},
+		{table, infer, tensors(`"datatype": "FP32", "shape": [-1], "data": []`), 400, `input \"area\": the tensor's shape [-1]`},
 		{table, infer, tensors(`"datatype": "FP8", "shape": [1], "data": [1]`), 400, `input \"area\": the tensor has the datatype`},
 		{table, infer, tensors(`"datatype": "FP32", "shape": [1], "parameters": {"binary_data_size": 4}`), 400, "binary_data_size"},
 		{table, infer, tensors(`"datatype": "BYTES", "shape": [1], "data": ["big"]`), 422, `column \"area\"`},

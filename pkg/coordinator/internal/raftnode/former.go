@@ -31,7 +31,7 @@ const (
 )
 
 var (
-	errForgotten = errors.New("it was recovered with --forget-others, and has continued without the other coordinators")
+	errForgotten = errors.New("that coordinator no longer accepts the other coordinators, because it was restarted with --forget-others")
 	errRemoved   = errors.New("the connecting coordinator was removed from the group")
 )
 
