@@ -84,14 +84,15 @@ func isRandom(p nn.Tensor, pretrained bool) bool {
 }
 
 // writeOrder writes the order of the training records for the given number of steps. Each record is written as its
-// index, a little-endian int32.
+// index in the input files, a little-endian int32.
 func (t *trainer) writeOrder(w *bufio.Writer, steps int) error {
 	var records []int64
 	for step := range steps {
 		for _, lane := range t.loop.Lanes {
 			records = t.job.Train.Dealer.MicroBatch(records, step/t.stepsPerEpoch, step%t.stepsPerEpoch, lane)
 			for _, record := range records {
-				if _, err := w.Write(binary.LittleEndian.AppendUint32(w.AvailableBuffer(), uint32(record))); err != nil {
+				index := t.job.Train.Manifest.FileIndex(record) // Large datasets are stored in a shuffled order.
+				if _, err := w.Write(binary.LittleEndian.AppendUint32(w.AvailableBuffer(), uint32(index))); err != nil {
 					return err
 				}
 			}
