@@ -3,7 +3,8 @@
     python bench/passes.py OLD NEW [--gigabytes 0.1] [--rows distilbert,table,photos] [--commands train,submit]
 
 Run it in the root of the repository. It downloads DistilBERT, and generates the other data.
-bench/results/one-machine.md explains the columns.
+Each job has two steps. A first job has empty caches, and a second job differs from it only in its seed. "start" is the time
+until the first step. The bytes include network traffic.
 """
 
 import argparse

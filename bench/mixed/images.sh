@@ -5,7 +5,7 @@
 #
 #	images.sh LOCKSTEP DATA WORK [JOB…]
 #
-# DATA has the folders clothes, few-clothes, tiles, insects and cifar10, which bench/results/images.md describes. Each
+# DATA has the folders clothes, few-clothes, tiles, insects and cifar10, which bench/README.md describes. Each
 # has the subfolders train and test. WORK keeps the logs, and a run that has its log there is not repeated.
 set -eu
 lockstep=$1 data=$2 work=$3

@@ -17,6 +17,10 @@ import (
 // statistics, and the layer needs no all-reduce.
 //
 // In both modes, the running statistics for inference track the statistics of the global batch.
+//
+// The activation and a residual sum are fused into this layer, but the layer is not fused into the neighboring
+// convolutions. The statistics need the whole batch first, and a residual sum has several readers, so that could only
+// save reads from memory. With a batch that fits into the caches, ResNet-50 saves about 3% of a step in this layer.
 type batchNorm struct {
 	channels, plane int
 	epsilon         float32
