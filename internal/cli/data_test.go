@@ -3,14 +3,36 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
 )
+
+func TestDataListsSkippedFilesOnce(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for i := range 20 {
+		class := filepath.Join("pics", strconv.Itoa(i%2))
+		if err := os.MkdirAll(class, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		write(t, filepath.Join(class, strconv.Itoa(i)+".pgm"), "P5 1 1 255\n"+string(rune('a'+i)))
+	}
+	write(t, "pics/0/notes.txt", "notes")
+
+	out, err := typed(t, "data", "pics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "left out: 1 not in an image format: 0/notes.txt"; strings.Count(out, want) != 1 {
+		t.Errorf("lockstep data prints\n%s\nwant %q once", out, want)
+	}
+}
 
 // `lockstep data` shows the data as training sees it.
 func TestData(t *testing.T) {

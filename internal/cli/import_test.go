@@ -16,12 +16,14 @@ func TestImport(t *testing.T) {
 	if _, err := typed(t, "export", path, "--job", job, "--onnx", file); err != nil {
 		t.Fatal(err)
 	}
-	out, err := typed(t, "import", file, "--out", to)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := to + ".yaml: 1 layer, input Nx1\n" + to + ".safetensors: 2 tensors\n"; out != want {
-		t.Errorf("printed %q, want %q", out, want)
+	for _, ext := range []string{"", ".safetensors", ".yaml"} {
+		out, err := typed(t, "import", file, "--out", to+ext)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want := to + ".yaml: 1 layer, input Nx1\n" + to + ".safetensors: 2 tensors\n"; out != want {
+			t.Errorf("--out %s printed %q, want %q", to+ext, out, want)
+		}
 	}
 	text, err := os.ReadFile(to + ".yaml")
 	if err != nil || !strings.Contains(string(text), "\nname: net-1-tuned\n") { // train must not replace the weights

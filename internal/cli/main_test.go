@@ -47,8 +47,11 @@ func TestUsageErrors(t *testing.T) {
 		{"data rm clothes", `unknown command "rm"`},
 		{"data a.yaml b.yaml", "accepts 1 arg"},
 		{"jobs --jsn", "unknown flag: --jsn"},
-		{"train a.csv --steps 3", "--set steps=VALUE"},
-		{"submit a.csv --global-batch=8", "--set global_batch=VALUE"},
+		{"train a.csv --steps 3", "--set steps=3"},
+		{"train a.csv --steps --lr 1", "--set steps=VALUE"},
+		{"train a.csv --mode full", "--set model.mode=full"},
+		{"predict . m.safetensors", "try swapping . and m.safetensors"},
+		{"submit a.csv --global-batch=8", "--set global_batch=8"},
 		{"submit a.csv --learning-rate 1", "did you mean --lr?"},
 		{"train a.csv --batch_size 8", "did you mean --batch-size?"},
 		{"train a.csv --lr abc", `"--lr" flag: must be a number`},
@@ -75,6 +78,8 @@ func TestUsageErrors(t *testing.T) {
 			t.Errorf("lockstep %s: error %v, want %q", c.args, err, c.want)
 		} else if !usererr.IsUsage(err) {
 			t.Errorf("lockstep %s: error %v has not exit code 2", c.args, err)
+		} else if strings.Count(err.Error(), "--set model.mode") > 1 {
+			t.Errorf("lockstep %s: error %v repeats its advice", c.args, err)
 		}
 	}
 }

@@ -166,7 +166,7 @@ func TestBadModels(t *testing.T) {
 		{"ONNX", bad("m.onnx", "an ONNX file"), job, "`lockstep import` converts ONNX files"},
 		{"longer", bad("longer", string(whole)+"x"), job, "it has extra bytes after the last tensor"},
 		{"missing", filepath.Join(dir, "none"), job, oserr.NotExist()},
-		{"directory", dir, job, oserr.ReadDirectory(t)},
+		{"directory", dir, job, "is a folder without a config.json"},
 		{"of another job", path, other, "trained with this job file"},
 	}
 	for n := 0; n < len(whole); n += 7 {

@@ -55,7 +55,7 @@ func TestExportSaysThatItIsNotQuantized(t *testing.T) {
 func TestMisusedPrecisionFlag(t *testing.T) {
 	for args, want := range map[string]string{
 		"predict absent.safetensors --precision fp16": `"--precision" flag: expected float32 or int8`,
-		"train job.yaml --precision int8":             "--set precision=mixed`, or int8",
+		"train job.yaml --precision int8":             "`--set precision=int8`",
 	} {
 		if _, err := typed(t, strings.Fields(args)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("lockstep %s: error %v, want %q", args, err, want)

@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/userio/config"
+	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -180,13 +181,36 @@ func Usage(cmd *cobra.Command, err error) error {
 		if meant := cmd.Flags().Lookup(strings.ReplaceAll(shortname.Guess(name), "_", "-")); meant != nil && meant.Value.Type() != "bool" {
 			return usererr.Usage(usererr.Hint(err, "did you mean --"+meant.Name+"?"))
 		}
+		if path := shortname.Guess(name); path != "" {
+			return usererr.Usage(usererr.Hint(err, "did you mean "+remedy.Set(path, typedValue(cmd, name))+"?"))
+		}
 		for _, field := range job.Schema() {
-			if field.Name == strings.ReplaceAll(name, "-", "_") {
-				return usererr.Usage(usererr.Hint(err, fmt.Sprintf("%s is a field of the job, so set it with %s", field.Name, remedy.Set(settable(field), remedy.Verbatim("VALUE")))))
+			if field.Name != strings.ReplaceAll(name, "-", "_") {
+				continue
 			}
+			// The word after a boolean flag is not its value, and the value of a section may not suit its first field.
+			path, value := settable(field), remedy.Verbatim("VALUE")
+			if path == field.Name && field.Type != nn.TypeBoolean {
+				value = typedValue(cmd, name)
+			}
+			return usererr.Usage(usererr.Hint(err, fmt.Sprintf("%s is a field of the job, so set it with %s", field.Name, remedy.Set(path, value))))
 		}
 	}
 	return usererr.Usage(usererr.Hint(err, "`"+cmd.CommandPath()+" --help` explains the command"))
+}
+
+// typedValue returns the value that the user gave to an unknown flag, or the placeholder VALUE if there is none.
+func typedValue(cmd *cobra.Command, flag string) remedy.Verbatim {
+	args := display.Arguments(cmd.Context())
+	for i, arg := range args {
+		if value, ok := strings.CutPrefix(arg, "--"+flag+"="); ok {
+			return remedy.Verbatim(value)
+		}
+		if arg == "--"+flag && i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") {
+			return remedy.Verbatim(args[i+1])
+		}
+	}
+	return "VALUE"
 }
 
 // settable returns the PATH for an example of the form --set PATH=VALUE that sets the given job field to a scalar. For

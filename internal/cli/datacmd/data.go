@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -109,7 +110,7 @@ func describe(cmd *cobra.Command, f *jobfile.File, asJSON bool) error {
 
 func printData(out io.Writer, seen *dataset.Summary) error {
 	for name, p := range seen.Parts() {
-		if err := printPart(out, name, p); err != nil {
+		if err := printPart(out, name, p, seen.Train); err != nil {
 			return err
 		}
 	}
@@ -144,7 +145,7 @@ func printWarnings(out io.Writer, warnings []dataset.Warning) error {
 }
 
 // printPart describes one split of the data, such as the test set, followed by an empty line.
-func printPart(out io.Writer, name string, p *dataset.Part) error {
+func printPart(out io.Writer, name string, p, train *dataset.Part) error {
 	how := ""
 	if p.Encoding != "" {
 		how = " in " + p.Encoding
@@ -154,6 +155,10 @@ func printPart(out io.Writer, name string, p *dataset.Part) error {
 	}
 	fmt.Fprintf(out, "%s data: %s%s\n%s\n", name, p.File, how, display.Count(p.Records, "record", "records"))
 	for _, s := range p.Skipped {
+		// A split that is held out from the training folder skips the same files, so list them only once.
+		if p != train && p.File == train.File && s.File != "" && slices.Contains(train.Skipped, s) {
+			continue
+		}
 		fmt.Fprintln(out, "left out:", display.OneLine(s.String()))
 	}
 	if p.Text != nil {

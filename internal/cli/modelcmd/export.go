@@ -51,7 +51,12 @@ func NewExport(r job.Reader) *cobra.Command {
   lockstep export housing.safetensors --onnx housing.onnx --raw
   lockstep export intents.safetensors --hf intents --records test.csv
   lockstep export chats.safetensors --gguf chats.gguf --gguf-type q8_0`,
-		Args: cobra.MaximumNArgs(1),
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 1 {
+				return fmt.Errorf("export takes only the model as an argument; give %s with the flag for its format: --onnx, --hf, --gguf or --safetensors", args[1])
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case toGGUF == "" && ggufType != "":

@@ -56,6 +56,10 @@ If the network accepts images or texts of any size, give the size of a record wi
   lockstep import segments.onnx --input 3x256x256`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			// Accept the full name of either output file, as the --out of other commands does.
+			if ext := filepath.Ext(i.to); ext == ".safetensors" || ext == ".yaml" {
+				i.to = strings.TrimSuffix(i.to, ext)
+			}
 			switch {
 			case i.to == "":
 				i.to = strings.TrimSuffix(filepath.Base(args[0]), ".onnx")

@@ -315,7 +315,13 @@ func (u *modelUse) jobName() string {
 }
 
 func (u *modelUse) unreadable(err error) error {
-	if strings.EqualFold(filepath.Ext(u.path), ".onnx") && errors.Is(err, safetensors.ErrFormat) {
+	if info, statErr := os.Stat(u.path); statErr == nil && info.IsDir() {
+		err = fmt.Errorf("%s is a folder without a config.json, so it is not a model; give a .safetensors file or the folder of a pretrained model", u.path)
+	}
+
+	if strings.EqualFold(filepath.Ext(u.records), ".safetensors") {
+		err = usererr.Hint(err, fmt.Sprintf("the model comes before the records, so try swapping %s and %s", u.path, u.records))
+	} else if strings.EqualFold(filepath.Ext(u.path), ".onnx") && errors.Is(err, safetensors.ErrFormat) {
 		err = usererr.Hint(err, "`lockstep import` converts ONNX files")
 	} else if strings.EqualFold(filepath.Ext(u.path), ".gguf") && errors.Is(err, safetensors.ErrFormat) {
 		err = usererr.Hint(err, "lockstep writes GGUF files but does not read them; use the model that this file was exported from")

@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/cli/clustercmd"
 	"github.com/lockstep-ml/lockstep/internal/cli/datacmd"
@@ -108,9 +107,6 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 		}
 		if err.Error() == "unknown flag: --hosts" {
 			return usererr.Usage(usererr.Hint(err, "put the hosts before the command, as in `lockstep run --hosts a,b,c -- lockstep train FILE`"))
-		}
-		if err.Error() == "unknown flag: --precision" {
-			return usererr.Usage(usererr.Hint(err, "the training precision is a field of the job, so use "+remedy.Set("precision", "mixed")+", or int8"))
 		}
 		return cliflag.Usage(cmd, err)
 	})

@@ -44,7 +44,7 @@ func TestImagesDoNotDependOnCores(t *testing.T) {
 			want = append(want, float32(i), 0, 0)
 		}
 	}
-	skipped := []Skipped{{Reason: images.SkipBroken, File: "all/0/05.png", Count: 2}, {Reason: "no images", File: "all/0/08.txt", Count: 1}}
+	skipped := []Skipped{{Reason: images.SkipBroken, File: "all/0/05.png", Count: 2}, {Reason: "not in an image format", File: "all/0/08.txt", Count: 1}}
 	for _, cores := range []int{1, 2, 8} {
 		runtime.GOMAXPROCS(cores)
 		for _, path := range []string{".", "all.tar"} {

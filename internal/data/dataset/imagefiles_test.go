@@ -72,7 +72,7 @@ func TestSummaryOfPictures(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []Skipped{{Reason: "hidden", Count: 2, File: ".git"}, {Reason: "broken", Count: 1, File: "a/3.jpg"},
-		{Reason: "no images", Count: 2, File: "b/labels.csv"}, {Reason: images.SkipOutsideClass, Count: 1, File: "loose.jpg"}}
+		{Reason: "not in an image format", Count: 2, File: "b/labels.csv"}, {Reason: images.SkipOutsideClass, Count: 1, File: "loose.jpg"}}
 	if diff := cmp.Diff(want, seen.Train.Skipped); diff != "" {
 		t.Errorf("skipped (-want +got):\n%s", diff)
 	}
@@ -158,7 +158,7 @@ func TestBrokenPictures(t *testing.T) {
 		return map[string]any{"format": "images", "train": ".", "size": 4, "broken": broken}
 	}
 	for broken, want := range map[float64]string{
-		0:   "a/2.jpg: is a truncated JPEG file; copy it again; 2 of 8 images are not in a format that lockstep reads; to skip unreadable images, set data.broken to the largest fraction that may be skipped",
+		0:   "a/2.jpg: is a truncated JPEG file; copy it again; 2 of 8 images are not in a format that lockstep reads; to skip unreadable images, set the largest fraction that may be skipped, as in `--set data.broken=0.01`",
 		0.3: "a/2.jpg: is a truncated JPEG file; copy it again; 3 of 8 images cannot be read, which exceeds the fraction of 0.3 that data.broken allows",
 	} {
 		if _, _, err := Build(t.Context(), decodeSpec(t, section(broken)), root); err == nil || !strings.Contains(err.Error(), want) {

@@ -145,17 +145,27 @@ func TestImagesRefuses(t *testing.T) {
 		files   map[string][]byte
 		section map[string]any
 	}{
-		"p: pets/train/dog/b.png: is a truncated PNG file; copy it again; to skip unreadable images, set data.broken": {map[string][]byte{"p": archive(t, with2(files, "pets/train/dog/b.png", cut))}, section},
+		"p: pets/train/dog/b.png: is a truncated PNG file; copy it again; to skip unreadable images, set the largest": {map[string][]byte{"p": archive(t, with2(files, "pets/train/dog/b.png", cut))}, section},
 		`p: pets/test/emu/d.png: class "emu" is not in the training set`:                                              {map[string][]byte{"p": archive(t, with2(files, "pets/test/emu/d.png", files["pets/test/dog/d.png"]))}, tested},
 		"p: the path is neither a tar archive nor a folder":                                                           {map[string][]byte{"p": []byte(strings.Repeat("no archive", 200))}, section},
 		"p: record 0: the archive is truncated at pets/test/dog/d.png":                                                {map[string][]byte{"p": archive(t, files)[:1300]}, section},
 		"p: record 0: the gzip file is incomplete":                                                                    {map[string][]byte{"p": packed(archive(t, files))[:200]}, section},
 		`p: no images were found in class folders under "elsewhere"`:                                                  {map[string][]byte{"p": archive(t, files)}, elsewhere},
+		"give its parent folder": {map[string][]byte{"p": archive(t, map[string][]byte{"d.png": files["pets/test/dog/d.png"]})}, with(section, map[string]any{"train": "p"})},
 		"is pets/test/dog/d.png": {map[string][]byte{"p": archive(t, files)}, elsewhere},
 	} {
 		if _, _, err := Build(t.Context(), decodeSpec(t, c.section), writeFiles(t, c.files)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
+	}
+}
+
+func TestEvaluatingImagesWithoutClassFolders(t *testing.T) {
+	root := folder(t, with2(pets(t), "new/a.png", pngOf(t, 2, 2, plain(color.White))))
+	spec, train, _ := build(t, map[string]any{"format": "images", "train": "pets/train", "size": 2}, root)
+	_, err := OpenLabelled(t.Context(), spec, Files{Path: filepath.Join(root, "new")}, fitOf(train))
+	if want := "evaluation needs one subfolder per class"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("error %v, want %q", err, want)
 	}
 }
 

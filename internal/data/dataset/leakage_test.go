@@ -60,6 +60,23 @@ func TestSplitFoldersAsClasses(t *testing.T) {
 	wantWarnings(t, with(section, map[string]any{"test": "p"}), images("car", "bus"), "20 of 20 test records (100 %) have the same inputs as a training record")
 }
 
+// White drawings on a transparent background differ as files, but are all blank as inputs.
+func TestImagesThatVanishOnTheBackground(t *testing.T) {
+	files := map[string][]byte{}
+	for i := range 40 {
+		name := fmt.Sprintf("%s/%d/%d.png", []string{"p", "q"}[i/20], i%2, i)
+		files[name] = pngOf(t, 1, 1, plain(color.NRGBA{R: 255, G: 255, B: 255, A: uint8(5 * i)}))
+	}
+	section := map[string]any{"format": "images", "train": "p", "test": "q", "size": 1}
+	_, seen, err := Inspect(t.Context(), decodeSpec(t, section), folder(t, files))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "`--set data.background=black`"; !strings.Contains(fmt.Sprint(seen.Warnings), want) {
+		t.Errorf("warnings %v, want %s", seen.Warnings, want)
+	}
+}
+
 // Forty patients have eight equal rows each.
 func TestGroupSplit(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte(lines("patient,a,b,y", 320, func(i int) string {

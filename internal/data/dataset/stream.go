@@ -234,7 +234,12 @@ func openNew(ctx context.Context, spec Spec, s core.Split, fitted *shard.Manifes
 		return nil, core.Public(err)
 	}
 	if t.Records == 0 {
-		err = &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: "the file has no records"}
+		msg := "the file has no records"
+		if spec.hooks().ClassFolders && !s.Unlabelled {
+			msg = "no images were found in class folders; evaluation needs one subfolder per class, such as cats/1.jpg. " +
+				"To label images whose classes are unknown, use `lockstep predict`"
+		}
+		err = &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: msg}
 	} else if err = cutShards(s, t, m, PreshuffleNever); err == nil {
 		_, err = seal(ctx, s, t, m, recordstore.Target{})
 	}

@@ -263,6 +263,9 @@ func canStratify(name string) bool {
 	return false
 }
 
+// hasTransparency reports whether any image of a split has transparent pixels.
+func hasTransparency(p *Part) bool { return p.Pictures != nil && p.Pictures.Transparent > 0 }
+
 // compareRecords adds a warning if records of the held-out split p have the same inputs as training records, because
 // the metrics would then look too good.
 //
@@ -293,6 +296,10 @@ func compareRecords(s *Summary, once *core.SplitWarnings, name string, p *Part, 
 	}
 	if spec.hooks().Groups && core.HeldOut(files) && spec.holdout().Group+spec.holdout().Time == "" {
 		advice += ", or keep them in one split with " + remedy.Set("data."+name+".copies", core.CopiesTogether)
+	}
+	if hasTransparency(s.Train) && hasTransparency(p) {
+		advice += ". Different files can also give the same input, because transparent areas are filled with data.background. " +
+			"If white drawings vanish on white, use " + remedy.Set(spec.hooks().PixelFields+"background", "black")
 	}
 	once.Add(name, core.Topic{Kind: "trained inputs", Amount: fmt.Sprintf("%s of %d records", count, p.Records)},
 		warningf(name, p.File, "%s of %d %s records (%.0f %%) have the same inputs as a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, advice))

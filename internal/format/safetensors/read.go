@@ -131,7 +131,11 @@ func readHeader(r io.Reader) ([]info, map[string]string, error) {
 		return nil, nil, err
 	}
 	n := binary.LittleEndian.Uint64(length[:])
-	if n < 2 || n > maxHeader {
+	// The first bytes of a file in another format make an absurd length, which would only confuse the user.
+	if n < 2 || n >= 1<<32 {
+		return nil, nil, malformed("it does not start with a safetensors header")
+	}
+	if n > maxHeader {
 		return nil, nil, malformed("the header has %d bytes; expected 2 to %d", n, maxHeader)
 	}
 	// Grow the buffer as data arrives, because a damaged file could declare a huge header.

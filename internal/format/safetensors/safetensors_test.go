@@ -115,7 +115,8 @@ func TestReadRefuses(t *testing.T) {
 		want string
 	}{
 		"empty":           {nil, "ends inside the length"},
-		"huge header":     {append(huge, "{}"...), "expected 2 to 100000000"},
+		"huge header":     {binary.LittleEndian.AppendUint64(nil, 1<<30), "expected 2 to 100000000"},
+		"other format":    {append(huge, "{}"...), "does not start with a safetensors header"},
 		"missing header":  {binary.LittleEndian.AppendUint64(nil, 90_000_000), "after 0 of 90000000"},
 		"not an object":   {file(`[]`, ""), "does not begin with {"},
 		"bad JSON":        {file(`{"x":}`, ""), "not JSON"},

@@ -141,7 +141,7 @@ func TestDecodeRefuses(t *testing.T) {
 	}{
 		"model":   {model(), "not a saved model"},
 		"nothing": {nil, "ends inside the length"},
-		"text":    {[]byte("name: digits\nseed: 1\n"), "the header has"},
+		"text":    {[]byte("name: digits\nseed: 1\n"), "does not start with a safetensors header"},
 		"cursor":  {sealed(t, map[string]string{keyVersion: "1", keyEpoch: "-1", keyStep: "0"}), `epoch "-1"`},
 		"version": {sealed(t, map[string]string{keyVersion: "2", keyEpoch: "1", keyStep: "0"}), `version "2"`},
 	} {

@@ -26,6 +26,17 @@ func explainDataFields(err error) error {
 			problems[i].Message = fmt.Sprintf("unknown field %q; write %s", name, remedy.Set(meant, remedy.Verbatim(value)))
 		}
 	}
+
+	// One override can cause several problems, which now have the same message.
+	var distinct job.Problems
+	for _, p := range problems {
+		if !slices.ContainsFunc(distinct, func(q job.Problem) bool { return q.String() == p.String() }) {
+			distinct = append(distinct, p)
+		}
+	}
+	if len(distinct) < len(problems) {
+		return distinct
+	}
 	return err
 }
 

@@ -153,7 +153,7 @@ func Shortfalls(j *pb.Job, learned *heldout.Result) (warnings []string) {
 		if lower := strings.HasSuffix(name, "rmse") || strings.HasSuffix(name, "mae"); !ok || lower && own < baselines[name] || !lower && own > baselines[name] {
 			continue
 		}
-		advice := "more rows or other inputs may help"
+		advice := "more training data or other inputs may help"
 		if name == "accuracy" && measured["roc_auc"] >= usefulAUC {
 			advice = "its roc_auc shows that it ranks the records well, so try `lockstep predict --threshold`"
 		}

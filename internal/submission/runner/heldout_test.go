@@ -34,6 +34,7 @@ func TestShortfalls(t *testing.T) {
 		{test: metrics{"ndcg_at_10": 0.1}, naive: metrics{"ndcg_at_10": 0.2}, want: "does not beat the most popular items"},
 		{test: metrics{"price/rmse": 3}, baseline: metrics{"price/rmse": 4}},
 		{test: metrics{"price/rmse": 4}, baseline: metrics{"price/rmse": 4}, want: "does not beat its baseline: test price/rmse"},
+		{test: metrics{"accuracy": 0.5}, baseline: metrics{"accuracy": 0.6}, want: "more training data"},
 		{test: metrics{"accuracy": 0.96}, baseline: metrics{"accuracy": 0.95}},
 		{test: metrics{"accuracy": 0.95, "roc_auc": 0.8}, baseline: metrics{"accuracy": 0.95}, want: "predict --threshold"},
 	} {

@@ -5,7 +5,6 @@ package oserr
 import (
 	"errors"
 	"net"
-	"os"
 	"syscall"
 	"testing"
 )
@@ -15,13 +14,6 @@ const MissingData = "no such file"
 
 // NotExist returns the error message for a file that is missing from an existing directory.
 func NotExist() string { return syscall.ENOENT.Error() }
-
-// ReadDirectory returns the error message for reading a directory as a file.
-func ReadDirectory(t testing.TB) string {
-	t.Helper()
-	_, err := os.ReadFile(t.TempDir())
-	return cause(t, err)
-}
 
 // AddressInUse returns the error message for listening on a port that is already in use.
 func AddressInUse(t testing.TB) string {

@@ -18,7 +18,16 @@ func WithArguments(ctx context.Context, args []string) context.Context {
 	for i, w := range words {
 		words[i] = remedy.ShellWord(w)
 	}
+	ctx = context.WithValue(ctx, argumentsKey{}, args)
 	return context.WithValue(ctx, adjustKey{}, "run `"+strings.Join(words, " ")+"`")
+}
+
+type argumentsKey struct{}
+
+// Arguments returns the command line that [WithArguments] has stored, or nil.
+func Arguments(ctx context.Context) []string {
+	args, _ := ctx.Value(argumentsKey{}).([]string)
+	return args
 }
 
 // ForPython returns a context for a command that the Python package has started. In that context [SpellOut] suggests

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/filekind"
+	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/datafile"
@@ -114,7 +115,7 @@ func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func
 			skipImage(s.Seen, skipArchive, file.place())
 			return nil
 		case !m.isImage:
-			skipImage(s.Seen, "no images", file.place())
+			skipImage(s.Seen, "not in an image format", file.place())
 			return nil
 		case s.Unlabelled:
 		case isMask(file):
@@ -218,7 +219,12 @@ func (o *Images) noFiles(ctx context.Context, e *core.Env, s core.Split) error {
 	if s.Files.Under != "" {
 		msg += fmt.Sprintf(" under %q", s.Files.Under)
 	}
-	msg += "; put the images into one subfolder per class, such as cats/1.jpg, and check the settings path, under, skip and take"
+	msg += "; put the images into one subfolder per class, such as cats/1.jpg"
+	if s.Files.Skip > 0 || s.Files.Take > 0 {
+		msg += ", and check that skip and take in " + s.Path + " leave some images"
+	} else if s.Files.Under == "" {
+		msg += ". If this folder is itself one class, give its parent folder"
+	}
 
 	everywhere := s
 	everywhere.Files.Under, everywhere.Unlabelled = "", true
@@ -342,10 +348,10 @@ func (l *leftOut) check(read int64) error {
 // explain adds advice to the error about a split's first broken image. If several images are in an unsupported format,
 // it also reports how many.
 func (o *Images) explain(ctx context.Context, e *core.Env, s core.Split, first *datafile.Error) error {
-	const advice = "; to skip unreadable images, set data.broken to the largest fraction that may be skipped"
+	advice := "; to skip unreadable images, set the largest fraction that may be skipped, as in " + remedy.Set("data.broken", 0.01)
 	// The image is in an archive or a Parquet file. Counting would mean reading all of them again, so skip it.
 	if first.HasRecord {
-		return first.Append(advice)
+		return first.Append("%s", advice)
 	}
 
 	var all, unreadable int
@@ -362,5 +368,5 @@ func (o *Images) explain(ctx context.Context, e *core.Env, s core.Split, first *
 	if unreadable > 1 {
 		first = first.Append("; %d of %d images are not in a format that lockstep reads", unreadable, all)
 	}
-	return first.Append(advice)
+	return first.Append("%s", advice)
 }
