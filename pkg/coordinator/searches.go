@@ -73,11 +73,10 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	}
 	for _, root := range op.Uploads {
 		// Verify the uploaded files now. Later trials may read them after the client has disconnected, when nobody can
-		// upload them again. If a file was damaged, fetch it from another coordinator.
-		if s.c.files.Blobs.VerifyList(ctx, root) {
-			if s.c.files.Fetch(ctx, root, s.c.files.CopyTimeout) != nil {
-				return nil, jobcheck.Refusal(filestore.ErrDamaged)
-			}
+		// upload them again. Then fetch any damaged file from another coordinator, whoever has found and dropped it.
+		s.c.files.Blobs.VerifyList(ctx, root)
+		if s.c.files.Fetch(ctx, root, s.c.files.CopyTimeout) != nil {
+			return nil, jobcheck.Refusal(filestore.ErrDamaged)
 		}
 		if err := s.c.files.ReplicateUpload(ctx, root); err != nil {
 			return nil, err
@@ -265,7 +264,9 @@ func (s *searches) withValidation(ctx context.Context, r *pb.SubmitRequest, give
 		validated := proto.CloneOf(r)
 		validated.Overrides = append(validated.Overrides, overrides...)
 		checked, err := s.c.checker.Check(ctx, validated)
-		if status.Code(err) != codes.InvalidArgument { // Try the next way only if the data do not allow this one.
+		// Try the next way only if the data do not allow this one. Missing files have the same code, but the client must
+		// hear of those, so that it uploads them again.
+		if status.Code(err) != codes.InvalidArgument || jobcheck.NeedsUpload(err) {
 			return validated, checked, err
 		}
 	}

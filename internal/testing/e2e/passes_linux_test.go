@@ -237,7 +237,7 @@ func TestLargeModelIsReadFourTimes(t *testing.T) {
 
 // Nobody else could repair these files later.
 func TestTheLeaderVerifiesOnlyCopies(t *testing.T) {
-	tier.From(t, tier.All)
+	tier.From(t, tier.CI)
 	u, c := newUser(t), newCluster(t, 1, 0, "LOCKSTEP_DATA_CACHE=")
 	store := filepath.Join(c.dir, "c1")
 	c.startWorker("w1", "LOCKSTEP_DATA_ROOTS="+t.TempDir())

@@ -25,6 +25,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -191,4 +192,12 @@ func Refusal(err error) error {
 		}
 	}
 	return s.Err()
+}
+
+// NeedsUpload reports whether err is a gRPC status that asks the client to upload files.
+func NeedsUpload(err error) bool {
+	return slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
+		_, ok := detail.(*pb.DataMissing)
+		return ok
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -130,7 +129,7 @@ func (m *Manager) checkWithRetries(ctx context.Context, u *cluster.Submission) (
 	var waited time.Duration
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
 		answer, err := m.check(ctx, u)
-		isTemporary := status.Code(err) == codes.Unavailable || needsUpload(err) && u.Upload != "" && m.HasPeers()
+		isTemporary := status.Code(err) == codes.Unavailable || jobcheck.NeedsUpload(err) && u.Upload != "" && m.HasPeers()
 		if !isTemporary || ctx.Err() != nil || waited >= RetryFor || m.requests.get(keyOf(u)).calls > 0 {
 			return answer, err
 		}
@@ -208,7 +207,7 @@ func (m *Manager) finish(ctx context.Context, u *cluster.Submission, p *preparat
 		_, _ = m.Propose(endCommand(u, cluster.Failed, convert.Truncate(status.Convert(p.err).Message())))
 	// Keep the submission. Either its client retries, or Supervise starts the preparation again.
 	case status.Code(p.err) == codes.Unavailable:
-	case needsUpload(p.err): // Return to the uploading phase, so that the client can send the missing files.
+	case jobcheck.NeedsUpload(p.err): // Return to the uploading phase, so that the client can send the missing files.
 		again := *u
 		again.Phase, again.Request, again.StoredRequest = cluster.Uploading, nil, cluster.Blob{}
 		_, _ = m.Propose(&cluster.PutSubmission{Submission: again, FilesLost: true})
@@ -231,14 +230,6 @@ func (m *Manager) drop(u *cluster.Submission, outcome error) {
 	if id, _ := m.Propose(endCommand(u, "", "")); id != "" {
 		m.Log.Info("job dropped", zap.String("job", id), zap.String("owner", u.Owner), zap.String("reason", why))
 	}
-}
-
-// needsUpload reports whether err is a gRPC status that asks the client to upload files.
-func needsUpload(err error) bool {
-	return slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
-		_, ok := detail.(*pb.DataMissing)
-		return ok
-	})
 }
 
 func endCommand(u *cluster.Submission, to cluster.Phase, why string) *cluster.EndSubmission {
