@@ -42,7 +42,8 @@ func trainIn(t *testing.T, dir string, args ...string) (result continued, text s
 func TestContinuedJobKeepsABetterStart(t *testing.T) {
 	tier.From(t, tier.All)
 	dir := filepath.Dir(fineTuningJob(t))
-	set := []string{"job.yaml", "--set", "data.validation={fraction: 0.25}", "--set", "data.columns.other=ignore"}
+	// Each job would fit a temperature of its own after training, which changes the losses even of the same weights.
+	set := []string{"job.yaml", "--set", "data.validation={fraction: 0.25}", "--set", "data.columns.other=ignore", "--set", "calibrate=false"}
 	first, _ := trainIn(t, dir, append(set, "--set", "model.mode=frozen", "--set", "epochs=20", "--workers", "1")...)
 	before, err := os.ReadFile(filepath.Join(dir, "tiny.safetensors"))
 	if err != nil {
@@ -81,7 +82,7 @@ func TestContinuedJobOnACluster(t *testing.T) {
 	c.until("the first epochs", func() bool { return audittest.Committed(t, c.auditFile("w1")) >= 10 })
 	c.kill("w1")
 	c.startWorker("w3")
-	if j := c.finish(words[len(words)-1]); j.GetWeightsSha256() != want.WeightsSHA256 || j.GetHistory()[0].GetStart().GetTestLoss() == 0 {
+	if j := c.finish(words[len(words)-1]); j.GetWeightsSha256() != want.WeightsSHA256 || j.GetHistory()[0].GetStart().GetValidationLoss() == 0 {
 		t.Errorf("the cluster gives %s with the start %v, train gives %s", j.GetWeightsSha256(), j.GetHistory()[0].GetStart(), want.WeightsSHA256)
 	}
 	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, halving: false, fields: {model.mode: [frozen, lora]}}\n")
@@ -89,7 +90,7 @@ func TestContinuedJobOnACluster(t *testing.T) {
 		{"data", "add", "texts", filepath.Join(dir, "texts.csv")},
 		{"tune", filepath.Join(dir, "next.yaml"), "--search", filepath.Join(dir, "search.yaml"), "--set", "epochs=1", "--set", "data.name=texts"},
 	} {
-		if out, err := c.lockstep(args...); err != nil || args[0] == "tune" && !strings.Contains(out, "model.mode=frozen  test loss") {
+		if out, err := c.lockstep(args...); err != nil || args[0] == "tune" && !strings.Contains(out, "model.mode=frozen  validation loss") {
 			t.Errorf("%v: %v:\n%s", args, err, out)
 		}
 	}

@@ -67,7 +67,9 @@ func TestDefaultPrecisionIsForNewTrainings(t *testing.T) {
 	dir := t.TempDir()
 	noError(t, randommodel.Llama{Vocabulary: 100, Width: 384, Inner: 1536, Layers: 2, Heads: 4, KVHeads: 4, Tied: true}.Write(filepath.Join(dir, "base")))
 	hubtest.Write(t, dir, "text.txt", randommodel.Text(256))
-	hubtest.Write(t, dir, "job.yaml", "name: wide\nmodel: {pretrained: ./base, mode: lora}\ndata: {format: language, train: text.txt, test: text.txt, length: 32}\nsteps: 2\n")
+	// The job has a validation set, because a new search would add one, which the searches of those releases did not.
+	hubtest.Write(t, dir, "job.yaml", "name: wide\nmodel: {pretrained: ./base, mode: lora}\n"+
+		"data: {format: language, train: text.txt, validation: text.txt, test: text.txt, length: 32}\nsteps: 2\n")
 	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, fields: {seed: [5, 6]}}\n")
 	lockstep := commandsIn(t, dir)
 	resolved := lockstep("validate job.yaml --resolved --set version=0.8") // which still states every default
