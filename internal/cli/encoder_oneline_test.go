@@ -195,7 +195,7 @@ func TestHintsNameCommandsThatWork(t *testing.T) {
 		if field.Name == "model" || field.Name == "epochs" { // These fields have flags of their own.
 			continue
 		}
-		set := " score-label.csv --target label " + hint("data score-label.csv --"+field.Name+" 2", `(--set \S+)VALUE`) + "2"
+		set := " score-label.csv --target label " + hint("data score-label.csv --"+field.Name+" 2", `(--set \S+=)(?:VALUE|2)\b`) + "2"
 		_, err := typed(t, strings.Fields("data"+set)...)
 		if _, trainErr := typed(t, strings.Fields("init"+set)...); err != nil && (trainErr == nil || strings.Contains(err.Error(), "expected a mapping")) {
 			t.Errorf("data%s: %v", set, err)

@@ -142,7 +142,7 @@ def test_mistakes_are_named(saved: Path) -> None:
         lockstep.train(houses(50))
     with pytest.raises(lockstep.InvalidJob, match="--horison"):
         lockstep.train(houses(50), "price", horison=3)
-    with pytest.raises(lockstep.InvalidJob, match='overrides={"lanes": VALUE}'):
+    with pytest.raises(lockstep.InvalidJob, match='overrides={"lanes": 3}'):
         lockstep.train(houses(50), "price", lanes=3)
     for values in (houses(50)["price"], houses(50)["price"].to_numpy()):
         with pytest.raises(TypeError, match="target: .* name of their column"):
