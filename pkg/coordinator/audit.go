@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -23,10 +24,8 @@ import (
 // changesNothing reports whether a call that has ended only asked a question, although its RPC can also make changes.
 func changesNothing(req, reply any, err error) bool {
 	// Clients first try without their files, and upload them only after this refusal.
-	for _, detail := range status.Convert(err).Details() {
-		if _, missing := detail.(*pb.DataMissing); missing {
-			return true
-		}
+	if jobcheck.NeedsUpload(err) {
+		return true
 	}
 
 	switch r := req.(type) {

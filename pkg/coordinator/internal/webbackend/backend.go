@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/web"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -152,10 +153,8 @@ func (b Backend) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb
 		return nil, err
 	}
 	found, err := pb.NewUploadsClient(conn).Describe(ctx, r)
-	for _, detail := range status.Convert(err).Details() {
-		if _, missing := detail.(*pb.DataMissing); missing {
-			return nil, &web.MissingFiles{Message: withoutStatus(err).Error()}
-		}
+	if jobcheck.NeedsUpload(err) {
+		return nil, &web.MissingFiles{Message: withoutStatus(err).Error()}
 	}
 	return found, withoutStatus(err)
 }
