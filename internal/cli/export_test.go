@@ -70,13 +70,14 @@ func TestExportRefuses(t *testing.T) {
 		args []string
 		want string
 	}{
-		"nothing to write":    {[]string{path, "--job", job}, "give --onnx FILE or --safetensors FILE"},
-		"output without flag": {[]string{path, "x.onnx"}, "give x.onnx with the flag for its format: --onnx"},
-		"adapter alone":       {[]string{path, "--onnx", "x.onnx", "--adapter"}, "together with --hf DIR"},
-		"not pretrained":      {[]string{path, "--hf", filepath.Join(dir, "hf")}, "not fine-tuned from a pretrained"},
-		"no job":              {[]string{silent(t, path), "--onnx", "x.onnx"}, "--job is missing"},
-		"no model":            {[]string{"--job", job, "--onnx", "x.onnx"}, "no model file"},
-		"a directory":         {[]string{path, "--job", job, "--onnx", dir}, dir},
+		"nothing to write":     {[]string{path, "--job", job}, "give --onnx FILE or --safetensors FILE"},
+		"output without flag":  {[]string{path, "x.onnx"}, "x.onnx needs a flag"},
+		"records without flag": {[]string{path, "test.csv", "--hf", "out"}, "--records"},
+		"adapter alone":        {[]string{path, "--onnx", "x.onnx", "--adapter"}, "together with --hf DIR"},
+		"not pretrained":       {[]string{path, "--hf", filepath.Join(dir, "hf")}, "not fine-tuned from a pretrained"},
+		"no job":               {[]string{silent(t, path), "--onnx", "x.onnx"}, "--job is missing"},
+		"no model":             {[]string{"--job", job, "--onnx", "x.onnx"}, "no model file"},
+		"a directory":          {[]string{path, "--job", job, "--onnx", dir}, dir},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := typed(t, append([]string{"export"}, c.args...)...)

@@ -192,3 +192,17 @@ func TestModelOfOtherData(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 }
+
+// Records can be a safetensors file, so such a name in the second place does not prove that the arguments are swapped.
+func TestArraysAreNotMistakenForTheModel(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "m.onnx", "an ONNX file")
+	for model, want := range map[string]string{"typo.safetensors": oserr.NotExist(), "m.onnx": "`lockstep import`"} {
+		_, err := typed(t, "predict", model, "inputs.safetensors")
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error %v, want %q", model, err, want)
+		} else if strings.Contains(err.Error(), "swapping") {
+			t.Errorf("%s: error %v advises to swap arguments that are in the right order", model, err)
+		}
+	}
+}

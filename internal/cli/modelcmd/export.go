@@ -53,7 +53,8 @@ func NewExport(r job.Reader) *cobra.Command {
   lockstep export chats.safetensors --gguf chats.gguf --gguf-type q8_0`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return fmt.Errorf("export takes only the model as an argument; give %s with the flag for its format: --onnx, --hf, --gguf or --safetensors", args[1])
+				return fmt.Errorf("export takes only the model as an argument, so %s needs a flag; use --records for records, "+
+					"--job for a job file, and --onnx, --hf, --gguf or --safetensors for the output that export should write", args[1])
 			}
 			return nil
 		},

@@ -319,12 +319,14 @@ func (u *modelUse) unreadable(err error) error {
 		err = fmt.Errorf("%s is a folder without a config.json, so it is not a model; give a .safetensors file or the folder of a pretrained model", u.path)
 	}
 
-	if strings.EqualFold(filepath.Ext(u.records), ".safetensors") {
-		err = usererr.Hint(err, fmt.Sprintf("the model comes before the records, so try swapping %s and %s", u.path, u.records))
-	} else if strings.EqualFold(filepath.Ext(u.path), ".onnx") && errors.Is(err, safetensors.ErrFormat) {
+	switch ext := strings.ToLower(filepath.Ext(u.path)); {
+	case ext == ".onnx" && errors.Is(err, safetensors.ErrFormat):
 		err = usererr.Hint(err, "`lockstep import` converts ONNX files")
-	} else if strings.EqualFold(filepath.Ext(u.path), ".gguf") && errors.Is(err, safetensors.ErrFormat) {
+	case ext == ".gguf" && errors.Is(err, safetensors.ErrFormat):
 		err = usererr.Hint(err, "lockstep writes GGUF files but does not read them; use the model that this file was exported from")
+	// Records can be a safetensors file too, so the order looks wrong only if the model's name has another extension.
+	case ext != ".safetensors" && strings.EqualFold(filepath.Ext(u.records), ".safetensors"):
+		err = usererr.Hint(err, fmt.Sprintf("the model comes before the records, so try swapping %s and %s", u.path, u.records))
 	}
 	return usererr.Usage(err)
 }

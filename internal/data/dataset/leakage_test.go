@@ -60,20 +60,25 @@ func TestSplitFoldersAsClasses(t *testing.T) {
 	wantWarnings(t, with(section, map[string]any{"test": "p"}), images("car", "bus"), "20 of 20 test records (100 %) have the same inputs as a training record")
 }
 
-// White drawings on a transparent background differ as files, but are all blank as inputs.
+// Drawings on a transparent background differ as files, but are all blank as inputs if they have the background's color.
 func TestImagesThatVanishOnTheBackground(t *testing.T) {
-	files := map[string][]byte{}
-	for i := range 40 {
-		name := fmt.Sprintf("%s/%d/%d.png", []string{"p", "q"}[i/20], i%2, i)
-		files[name] = pngOf(t, 1, 1, plain(color.NRGBA{R: 255, G: 255, B: 255, A: uint8(5 * i)}))
-	}
-	section := map[string]any{"format": "images", "train": "p", "test": "q", "size": 1}
-	_, seen, err := Inspect(t.Context(), decodeSpec(t, section), folder(t, files))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := "`--set data.background=black`"; !strings.Contains(fmt.Sprint(seen.Warnings), want) {
-		t.Errorf("warnings %v, want %s", seen.Warnings, want)
+	for _, c := range []struct {
+		background, advised string
+		level               uint8
+	}{{"white", "black", 255}, {"black", "white", 0}} {
+		files := map[string][]byte{}
+		for i := range 40 {
+			name := fmt.Sprintf("%s/%d/%d.png", []string{"p", "q"}[i/20], i%2, i)
+			files[name] = pngOf(t, 1, 1, plain(color.NRGBA{R: c.level, G: c.level, B: c.level, A: uint8(5 * i)}))
+		}
+		section := map[string]any{"format": "images", "train": "p", "test": "q", "size": 1, "background": c.background}
+		_, seen, err := Inspect(t.Context(), decodeSpec(t, section), folder(t, files))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want := "`--set data.background=" + c.advised + "`"; !strings.Contains(fmt.Sprint(seen.Warnings), want) {
+			t.Errorf("on %s: warnings %v, want %s", c.background, seen.Warnings, want)
+		}
 	}
 }
 

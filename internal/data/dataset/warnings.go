@@ -298,8 +298,12 @@ func compareRecords(s *Summary, once *core.SplitWarnings, name string, p *Part, 
 		advice += ", or keep them in one split with " + remedy.Set("data."+name+".copies", core.CopiesTogether)
 	}
 	if hasTransparency(s.Train) && hasTransparency(p) {
-		advice += ". Different files can also give the same input, because transparent areas are filled with data.background. " +
-			"If white drawings vanish on white, use " + remedy.Set(spec.hooks().PixelFields+"background", "black")
+		background, opposite := "white", "black"
+		if spec.hooks().BlackBackground {
+			background, opposite = opposite, background
+		}
+		advice += fmt.Sprintf(". Different files can also give the same input, because transparent areas are filled with %[1]s. "+
+			"If %[1]s drawings vanish on it, use %[2]s", background, remedy.Set(spec.hooks().PixelFields+"background", opposite))
 	}
 	once.Add(name, core.Topic{Kind: "trained inputs", Amount: fmt.Sprintf("%s of %d records", count, p.Records)},
 		warningf(name, p.File, "%s of %d %s records (%.0f %%) have the same inputs as a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, advice))

@@ -38,6 +38,8 @@ type Hooks struct {
 	// BitDepth and BlackLevel are the values of those fields, or 0 if they are not set.
 	PixelFields          string
 	BitDepth, BlackLevel int
+	// BlackBackground is true if transparent areas of images are filled with black instead of white.
+	BlackBackground bool
 
 	// The following hooks control how records are held out.
 

@@ -16,16 +16,17 @@ func (o *Images) hooks() core.Hooks {
 		OpenDecoded: func(ctx context.Context, dir datacache.Dir, key ...any) *imagecache.Images {
 			return imagecache.Open(ctx, dir, datacache.Key("images", key, Encoder(o), Rules(o), o.SkipUnlabeled, o.Masks))
 		},
-		Parts:        partFiles,
-		BitDepth:     o.BitDepth,
-		BlackLevel:   o.BlackLevel,
-		PixelFields:  "data.",
-		ClassFolders: true,
-		Stream:       o.stream,
-		Splitter:     o.splitter,
-		As:           func(fit shard.Fit) core.Options { return Fitted(o, fit) },
-		Given:        o.given,
-		FixedScales:  !o.Normalise,
+		Parts:           partFiles,
+		BitDepth:        o.BitDepth,
+		BlackLevel:      o.BlackLevel,
+		BlackBackground: o.Black,
+		PixelFields:     "data.",
+		ClassFolders:    true,
+		Stream:          o.stream,
+		Splitter:        o.splitter,
+		As:              func(fit shard.Fit) core.Options { return Fitted(o, fit) },
+		Given:           o.given,
+		FixedScales:     !o.Normalise,
 	}
 }
 

@@ -19,6 +19,7 @@ func (o *CSV) hooks() core.Hooks {
 		ShardBytes:        o.shardBytes,
 		BitDepth:          o.image().BitDepth,
 		BlackLevel:        o.image().BlackLevel,
+		BlackBackground:   o.image().Black,
 		PixelFields:       "data.image.",
 		Groups:            true,
 		NumericStrata:     func() bool { return ColumnType(o, ClassTarget(o)) != core.ColCategory },
