@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -47,11 +48,11 @@ func TestEmptiedColumnGetsOneWarning(t *testing.T) {
 		{0, 100, "", "is missing in 100 of 100 rows"},
 		{0, 30, "", "is missing in 30 of 100 rows"},
 		{0, 30, "--set data.columns.extra=category", "is missing in 30 of 100 rows"},
-		{0, 100, "--set data.columns.extra=text", "is missing in 100 of the first 100 rows; if it was usually filled"},
-		{0, 99, "--set data.columns.extra=text", "is missing in 99 of the first 100 rows; if it was usually filled"},
+		{0, 100, "--set data.columns.extra=text", "is missing in 100 of the first 100 rows.*usually filled"},
+		{0, 99, "--set data.columns.extra=text", "is missing in 99 of the first 100 rows.*usually filled"},
 		{0, 0, "", ""},
 		{0, 3, "", ""},
-		{1, 100, "", "is missing in 100 of the first 100 rows; if it was usually filled"},
+		{1, 100, "", "is missing in 100 of the first 100 rows.*usually filled"},
 		{1, 95, "--set data.columns.extra=category", "is missing in 95 of the first 100 rows"},
 		{80, 85, "", ""},
 		{30, 60, "", ""},
@@ -64,7 +65,7 @@ func TestEmptiedColumnGetsOneWarning(t *testing.T) {
 		write(t, "new.csv", shopTable(100, withGaps(c.gaps)))
 		for _, command := range []string{"predict", "eval"} {
 			out := typedLine(t, command+" "+path+" --records new.csv")
-			if strings.Count(out, `column "extra"`) != min(len(c.want), 1) || !strings.Contains(out, c.want) {
+			if strings.Count(out, `column "extra"`) != min(len(c.want), 1) || !regexp.MustCompile(c.want).MatchString(out) {
 				t.Errorf("%s with %+v:\n%s", command, c, out)
 			}
 		}

@@ -54,11 +54,13 @@ func TestData(t *testing.T) {
 		"area    number    0        7.5 to 7.5, mean 7.5",
 		"test data: prices.csv",
 		"to beat: always predicting ",
-		"warning: data.columns.area: prices.csv: the column has the same value in all training rows, so it carries no information; use `data.columns.area: ignore`",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("lockstep data prints\n%s\nwithout %q", out, want)
 		}
+	}
+	if want := "warning: data.columns.area: prices.csv: .*same value.*`data.columns.area: ignore`"; !regexp.MustCompile(want).MatchString(out) {
+		t.Errorf("lockstep data prints\n%s\nwithout a match of %q", out, want)
 	}
 	if out, err = typed(t, "validate", file); err != nil || !strings.Contains(out, "warning: data.columns.area: ") {
 		t.Errorf("lockstep validate prints %s, error %v", out, err)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -235,14 +236,14 @@ func TestGenerateRefuses(t *testing.T) {
 		{[]string{path, "--job", job, "--temperature", "NaN"}, "--temperature NaN"},
 		{[]string{path, "--job", job, "--top-k", "-1"}, "--top-k -1"},
 		{[]string{path, "--job", job, "--threads", "-1"}, "threads is -1"},
-		{[]string{path, "--job", job, "--set", "data.length=9"}, "use the job file, data and --set that it was trained with"},
+		{[]string{path, "--job", job, "--set", "data.length=9"}, "(?s)not trained on.*job file.*data.*--set"},
 		{[]string{path, "--job", job, "--set", "model[1].gru=9"}, "does not fit"},
 		{[]string{path, "--job", looking}, "does not fit"},
 		{[]string{begin(t, other), "--job", other}, "causal: true"},
 		{[]string{priced, "--job", prices}, "format csv, not text"},
 	} {
 		out, err := typed(t, append([]string{"generate"}, c.args...)...)
-		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), c.want) || out != "" {
+		if !usererr.IsUsage(err) || !regexp.MustCompile(c.want).MatchString(err.Error()) || out != "" {
 			t.Errorf("%v: error %v, want %q; printed %q", c.args, err, c.want, out)
 		}
 	}

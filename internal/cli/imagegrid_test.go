@@ -8,6 +8,7 @@ import (
 	"image/png"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -184,7 +185,7 @@ func TestPredictTallies(t *testing.T) {
 		}
 	}
 	// eval needs the classes.
-	if _, err := typed(t, "eval", path, "--job", job, "--set", "data.test={images: "+images+"}"); err == nil || !strings.Contains(err.Error(), "only one of the training and test sets has labels; set labels for") {
+	if _, err := typed(t, "eval", path, "--job", job, "--set", "data.test={images: "+images+"}"); err == nil || !regexp.MustCompile(`only one .*training and test.*set labels`).MatchString(err.Error()) {
 		t.Errorf("eval of images without labels: %v", err)
 	}
 }

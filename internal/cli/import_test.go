@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 )
 
@@ -53,8 +56,11 @@ func TestImportOfAnySize(t *testing.T) {
 	if err != nil || !strings.Contains(out, "any.yaml: 6 layers, input Nx1x9x10\n") {
 		t.Errorf("%v\n%s", err, out)
 	}
+	_, err = typed(t, "import", file, "--out", to, "--input", "")
+	if !errors.Is(err, importer.ErrDynamicShape) || !regexp.MustCompile(`(?s)shape \?x\?x1:.*--input`).MatchString(err.Error()) {
+		t.Errorf("without --input: error %v, want ErrDynamicShape with the shape and the flag", err)
+	}
 	for input, want := range map[string]string{
-		"":       "has records of shape ?x?x1: the file leaves the size of some input axes open\n  pass the shape with numbers in place of the question marks, such as --input",
 		"9x10x3": "has records of shape ?x?x1, which does not match the given shape [9 10 3]", "9x": "--input 9x: expected the shape of a record",
 	} {
 		if _, err := typed(t, "import", file, "--out", to, "--input", input); err == nil || !strings.Contains(err.Error(), want) {

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -198,14 +199,14 @@ func TestImportRefusesRecords(t *testing.T) {
 		{table, "--mean 0.5", "--mean, --std and --scale are for images, but the network reads Nx4"},
 		{table, "--columns a,b", "--columns names 2 columns, but the network reads Nx4"},
 		{table, "--classes " + to + ".txt", "--columns for a table"},
-		{table, "--columns a,b,c,d --classes " + to + ".txt", "2 names, but the network is not a classifier with that many classes: its output has the shape Nx3"},
-		{image, "--mean 0.4,0.5", "--mean and --std: expected one number, or one per channel (the input has 3 channels)"},
-		{image, "--std 0", "--std [0]: expected numbers above 0"},
+		{table, "--columns a,b,c,d --classes " + to + ".txt", "2 names.*not a classifier.*Nx3"},
+		{image, "--mean 0.4,0.5", "--mean and --std: .*per channel.* 3 channels"},
+		{image, "--std 0", `--std \[0\]: expected numbers above 0`},
 		{image, "--scale big", "--scale big: expected unit"},
-		{image, "--scale unit --classes none.txt", "none.txt: " + oserr.NotExist()},
+		{image, "--scale unit --classes none.txt", regexp.QuoteMeta("none.txt: " + oserr.NotExist())},
 	} {
 		_, err := typed(t, append([]string{"import", c.file, "--out", to}, strings.Fields(c.flags)...)...)
-		if err == nil || !strings.Contains(err.Error(), c.want) {
+		if err == nil || !regexp.MustCompile(c.want).MatchString(err.Error()) {
 			t.Errorf("%s: error %v, want %q", c.flags, err, c.want)
 		}
 	}

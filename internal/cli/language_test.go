@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -142,9 +143,9 @@ func TestLanguageJobMistakes(t *testing.T) {
 		"model.output=head":                  "`--set model.output=tokens`",
 		"data={train: t.csv, missing: last}": `"format" is missing`,
 		"data.length=75":                     "at most 74 tokens",
-		"data.template=none":                 "line 1: a conversation with a system message or several turns requires a chat template",
+		"data.template=none":                 "line 1: .*system message.*turns.*chat template",
 	} {
-		if _, err := typed(t, "validate", "job.yaml", "--set", set); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := typed(t, "validate", "job.yaml", "--set", set); err == nil || !regexp.MustCompile(want).MatchString(err.Error()) {
 			t.Errorf("%s: %v", set, err)
 		}
 	}

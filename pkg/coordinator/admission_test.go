@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -120,11 +121,11 @@ func TestWrongTokensAreRefused(t *testing.T) {
 			{forged(good), "the cluster does not know this token"},
 			{invented, "the cluster does not know this token"},
 			{foreign, "the token is for another cluster"},
-			{asUser, "is for a worker, not for a user: ask an administrator for a new one (`lockstep token create --user NAME`)"},
+			{asUser, "for a worker, not for a user.*administrator.*`lockstep token create --user NAME`"},
 			{asWorker, "is for a user, not for a worker"},
 		} {
 			_, err := g.try(g.follower(), c.token, "w")
-			if err == nil || !strings.Contains(err.Error(), c.want) {
+			if err == nil || !regexp.MustCompile(c.want).MatchString(err.Error()) {
 				t.Fatalf("got %v, want %q", err, c.want)
 			}
 			texts = append(texts, err.Error())

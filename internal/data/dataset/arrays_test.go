@@ -212,7 +212,7 @@ func TestNewArrays(t *testing.T) {
 	if err != nil || valuesErr != nil {
 		t.Fatal(err, valuesErr)
 	}
-	const good, shape = "[1 2 3 0.5]", `input "x" is not an array of numbers of shape (2, 2); give nested lists of that shape, or one list of 4 numbers`
+	const good, shape = `^\[1 2 3 0\.5\]$`, `^input "x" .*not an array.*\(2, 2\).*nested lists.* 4 numbers`
 	var got []string
 	for _, s := range []*Stream{file, values.Stream([]float64{1, 2, 3, 0.5}, [2][]float32{{1, 2}, {3, 0.5}}, json.RawMessage(`{"x": [[true, 2], [3, 5e-1]]}`),
 		[]int{1, 2}, [][]int{{1, 2, 3}, {4}}, []any{1, 2, 3, "4"}, []any{1, 2, 3, nil}, map[string]any{"z": 1})} {
@@ -229,9 +229,10 @@ func TestNewArrays(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if diff := cmp.Diff([]string{"the array has NaN at [1, 0]; replace it by a number, or remove the record", good, good, good, good, good,
-		shape, shape, shape, shape, `the input "x" is missing; add it as an array of shape (2, 2)`}, got); diff != "" {
-		t.Error(diff)
+	want := []string{`NaN at \[1, 0\].*replace.*remove`, good, good, good, good, good,
+		shape, shape, shape, shape, `input "x" .*missing.*\(2, 2\)`}
+	if !slices.EqualFunc(want, got, matches) {
+		t.Errorf("got %q, want matches of %q", got, want)
 	}
 }
 

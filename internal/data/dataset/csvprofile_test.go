@@ -3,6 +3,7 @@ package dataset
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -139,16 +140,17 @@ func TestLeaks(t *testing.T) {
 		y := a + b
 		return fmt.Sprintf("%d,%d,%d.0,%v,%d,%d,s%d,%v", a, b, y, -math.Sqrt(float64(y)), y+noise(3, i)/100, y, y/100, y >= 1000)
 	})
-	for target, want := range map[string]string{
-		"y":     `a + b equals the target "y"|a + b equals the target "y"|the column is a copy of the target "y"|the column is a monotone function of the target "y"||||`,
-		"class": `||the column alone separates the classes of the target "class"|the column alone separates the classes of the target "class"|the column alone separates the classes of the target "class"|the column alone separates the classes of the target "class"|the column alone determines the target "class"|`,
+	const none, sum, separates = `^$`, `^a \+ b equals .*"y"`, `separates .*"class"`
+	for target, want := range map[string][]string{
+		"y":     {sum, sum, `copy .*"y"`, `monotone .*"y"`, none, none, none, none},
+		"class": {none, none, separates, separates, separates, separates, `determines .*"class"`, none},
 	} {
 		var got []string
 		for _, c := range profileOf(t, text, target).Columns {
 			got = append(got, c.Leak)
 		}
-		if strings.Join(got, "|") != want {
-			t.Errorf("leaks of %s:\n%s\nwant\n%s", target, strings.Join(got, "|"), want)
+		if !slices.EqualFunc(want, got, matches) {
+			t.Errorf("leaks of %s:\n%q\nwant matches of\n%q", target, got, want)
 		}
 	}
 }

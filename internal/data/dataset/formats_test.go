@@ -173,7 +173,6 @@ func TestSeveralFilesAreOneTable(t *testing.T) {
 	for name, want := range map[string]string{
 		"parts": parts, "parts/*.csv": parts, "p*/?.csv": "x|y 1|2", "a[1].csv": "x|y 5|6", "cat.csv": "x|y 1|2 3|4",
 		"hive": "x|y|year|city 1|2|2024|A/B 3|4|2025|", "hive/year=2025/**/*.csv": "x|y|city 3|4|",
-		"odd":    `odd/b.csv: the table has no column "x", although odd/a.csv has it; its columns are id, y. Select the files of one table with a pattern such as train-*.csv`,
 		"*.xlsx": "*.xlsx: no file matches this pattern; paths are relative to the data root, which defaults to the job file's directory",
 	} {
 		lines, err := readTable(t, root, name, CSV{Target: "y"})
@@ -184,6 +183,10 @@ func TestSeveralFilesAreOneTable(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: got %s\nwant %s", name, got, want)
 		}
+	}
+	const odd = `^odd/b\.csv: .*no column "x".* odd/a\.csv .* id, y\..*train-\*\.csv`
+	if _, err := readTable(t, root, "odd", CSV{Target: "y"}); err == nil || !matches(odd, err.Error()) {
+		t.Errorf("files with different columns: error %v, want a match of %s", err, odd)
 	}
 	spec, train, _ := build(t, map[string]any{"format": "table", "train": "parts/*.csv", "target": "y"}, root)
 	if got := train.Fit.Target[0]; got.Low != 2 || got.High != 4.5 {

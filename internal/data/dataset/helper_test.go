@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -146,4 +147,10 @@ func with(section map[string]any, changes map[string]any) map[string]any {
 		}
 	}
 	return out
+}
+
+// matches reports whether text contains a match of the regular expression. Tests use it to check the facts of an error
+// or a warning, such as its file, line and remedy, without depending on the words between them.
+func matches(pattern, text string) bool {
+	return regexp.MustCompile(pattern).MatchString(text)
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"image/color"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -112,23 +111,23 @@ func TestFolds(t *testing.T) {
 func TestBadSplits(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte("at,word,x,y\n1,a,1,1\n1,a,2,2\n1,b,3,3\n")})
 	for want, test := range map[string]map[string]any{
-		"fold must be the number of the fold to test on, from 1 to 2": {"folds": 2, "fold": 3},
-		"fold requires folds": {"fraction": 0.2, "fold": 1},
-		"path, fraction and folds cannot be combined; set only one of them": {"fraction": 0.2, "folds": 2, "fold": 1},
-		"fold 4 of 4 leaves no records":                                     {"folds": 4, "fold": 4},
-		"so no rows are left for the test set":                              {"fraction": 0.2, "time": "at"},
-		"or use fewer folds":                                                {"folds": 3, "fold": 3, "group": "word"},
-		`column "word": "a" is not a time`:                                  {"fraction": 0.2, "time": "word"},
-		`has no column "when"`:                                              {"fraction": 0.2, "time": "when"},
-		"by group or by time":                                               {"fraction": 0.2, "time": "at", "group": "word"},
-		"stratify cannot be combined with a split by time":                  {"fraction": 0.2, "time": "at", "stratify": true},
-		`the target "y" is also the time column of the split`:               {"fraction": 0.2, "time": "y"},
+		`fold must .* 1 to 2\b`:                               {"folds": 2, "fold": 3},
+		"fold requires folds":                                 {"fraction": 0.2, "fold": 1},
+		"path, fraction and folds .*only one":                 {"fraction": 0.2, "folds": 2, "fold": 1},
+		"fold 4 of 4 leaves no records":                       {"folds": 4, "fold": 4},
+		"so no rows are left for the test set":                {"fraction": 0.2, "time": "at"},
+		"or use fewer folds":                                  {"folds": 3, "fold": 3, "group": "word"},
+		`column "word": "a" is not a time`:                    {"fraction": 0.2, "time": "word"},
+		`has no column "when"`:                                {"fraction": 0.2, "time": "when"},
+		"by group or by time":                                 {"fraction": 0.2, "time": "at", "group": "word"},
+		"stratify cannot be combined with a split by time":    {"fraction": 0.2, "time": "at", "stratify": true},
+		`the target "y" is also the time column of the split`: {"fraction": 0.2, "time": "y"},
 	} {
 		spec, err := Decode(with(splitSection(test), map[string]any{"columns": map[string]any{"word": "ignore"}}))
 		if err == nil {
 			_, err = BuildAll(t.Context(), spec, root)
 		}
-		if err == nil || !strings.Contains(err.Error(), want) {
+		if err == nil || !matches(want, err.Error()) {
 			t.Errorf("test: %v gives %v, want %s", test, err, want)
 		}
 	}

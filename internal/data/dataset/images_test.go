@@ -10,6 +10,7 @@ import (
 	"image/png"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -189,12 +190,12 @@ func TestImageLinks(t *testing.T) {
 	}
 	refused := func(want string) {
 		t.Helper()
-		if _, _, err := Build(t.Context(), decodeSpec(t, section), root); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := Build(t.Context(), decodeSpec(t, section), root); err == nil || !matches(want, err.Error()) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
 	link("train/dog", "emu")
-	refused("emu is a link to a folder; put the folder itself there, or remove it")
+	refused("emu .*link to a folder.*remove")
 	link("train/cat/a.PNG", "in/cat/a.png")
 	link("train/dog/b.png", "in/dog/b.png")
 	section["train"] = map[string]any{"path": "linked", "under": "in"}
@@ -206,7 +207,7 @@ func TestImageLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	link("nowhere", "dog/c.png")
-	refused("dog/c.png: " + oserr.NotExist())
+	refused(regexp.QuoteMeta("dog/c.png: " + oserr.NotExist()))
 
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
@@ -215,7 +216,7 @@ func TestImageLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	section["train"] = "p"
-	refused("cat/a.png: is a link, which cannot be read from an archive; create the archive with tar --dereference")
+	refused(`cat/a\.png: .*link.*archive.*tar --dereference`)
 }
 
 // with2 returns files with one added or replaced; another of its folder's split is

@@ -119,15 +119,15 @@ func TestBadNamedColumns(t *testing.T) {
 		{inputs("age", "stars"), both, "cannot be an input"},
 		{inputs("age", []any{}), both, "at least one column"},
 		{inputs("age", "nope"), both, `data.inputs.b: t.csv has no column "nope"`},
-		{map[string]any{"inputs": nil, "missing": "zero", "columns": map[string]any{"text": "ignore", "shop": "ignore", "user": "id", "liked": "category", "remark": "ignore"}}, both, "--set 'data.inputs={features: [age"},
+		{map[string]any{"inputs": nil, "missing": "zero", "columns": map[string]any{"text": "ignore", "shop": "ignore", "user": "id", "liked": "category", "remark": "ignore"}}, both, `--set 'data.inputs=\{features: \[age`},
 		{map[string]any{"target": []any{}}, both, "data.target: the target is empty"},
 		{map[string]any{"target": []any{"stars", "stars"}}, both, "twice"},
-		{nil, nil, `"liked" is a category, but several targets under one loss must be numbers`},
+		{nil, nil, `"liked" .*category.*one loss.*numbers`},
 		{nil, both[:1], `no output predicts "liked"`},
 		{nil, []Output{{Target: "star"}, both[1]}, `did you mean "stars"`},
 		{nil, append(both, Output{Target: "stars", Mask: "sure"}), "a different mask"},
-		{nil, []Output{{Target: "stars", Mask: "nope"}, both[1]}, `outputs[0].mask: t.csv has no column "nope"`},
-		{nil, []Output{{Target: "stars", Mask: "remark"}, both[1]}, `line 2: mask "remark" is "?"`},
+		{nil, []Output{{Target: "stars", Mask: "nope"}, both[1]}, `outputs\[0\].mask: t.csv has no column "nope"`},
+		{nil, []Output{{Target: "stars", Mask: "remark"}, both[1]}, `line 2: mask "remark" is "\?"`},
 	} {
 		spec, err := Decode(mixedSection(c.changes))
 		if err == nil {
@@ -137,7 +137,7 @@ func TestBadNamedColumns(t *testing.T) {
 			_, err = BuildAll(t.Context(), spec, root)
 		}
 		var e *Error
-		if !errors.As(err, &e) || !strings.Contains(err.Error(), c.want) {
+		if !errors.As(err, &e) || !matches(c.want, err.Error()) {
 			t.Errorf("error %v; want an *Error with %q", err, c.want)
 		}
 	}

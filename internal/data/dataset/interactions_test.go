@@ -3,6 +3,7 @@ package dataset
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -63,14 +64,22 @@ func cutsOf(t *testing.T, s *Stream, err error, m *shard.Manifest) (cuts []strin
 	return cuts
 }
 
+// matchesCut compares one result of cutsOf with want. The record must be equal. A warning follows it in parentheses,
+// and want gives that warning as a regular expression.
+func matchesCut(want, got string) bool {
+	wantRecord, pattern, _ := strings.Cut(want, "(")
+	record, warning, _ := strings.Cut(got, "(")
+	return record == wantRecord && strings.Count(got, "(") == strings.Count(want, "(") && matches(strings.TrimSuffix(pattern, ")"), warning)
+}
+
 func TestInteractionsAreCutInTime(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte(ratings), "users.csv": []byte("who\n7.0\n9\n10\n"),
 		"later.csv": []byte("who,what,day,stars\n9,d,1,5\n9,a,2,5\n9,z,3,5\n9,b,4,3\n9,c,5,2\n10,a,6,5\n")})
 	spec, train, test := build(t, with(ratingsSection, map[string]any{"test": map[string]any{"fraction": 0.25}, "refit": true}), root)
 	check := func(got []string, want ...string) {
 		t.Helper()
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Error(diff)
+		if !slices.EqualFunc(want, got, matchesCut) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 	s, err := StreamSplit(spec, root, train)
@@ -84,7 +93,7 @@ func TestInteractionsAreCutInTime(t *testing.T) {
 		t.Errorf("the test set has histories, or popular items have %v", test.Naive)
 	}
 	s, err = StreamRecords(spec, root+"/users.csv", train)
-	check(cutsOf(t, s, err, train), "7.0: de | abcde > ", "9: a | a > ", `10:  |  > (who "10" is not in the training data, so the most popular items are recommended)`)
+	check(cutsOf(t, s, err, train), "7.0: de | abcde > ", "9: a | a > ", `10:  |  > (who "10" .*not in the training data.*popular)`)
 	values, err := NewValues(spec, train)
 	check(cutsOf(t, values.Stream(map[string]any{"who": 8.0}, 9), err, train), "8: ca | ca > ", "9: a | a > ")
 
@@ -102,14 +111,14 @@ func TestNewRecordsExtendHistories(t *testing.T) {
 	spec, train, _ := build(t, ratingsSection, root)
 	check := func(s *Stream, err error, want ...string) {
 		t.Helper()
-		if diff := cmp.Diff(want, cutsOf(t, s, err, train)); diff != "" {
-			t.Error(diff)
+		if got := cutsOf(t, s, err, train); !slices.EqualFunc(want, got, matchesCut) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 	s, err := StreamRecords(spec, root+"/items.csv", train)
-	check(s, err, `new: ec | ec > (what "z" is not in the training data, so it is not used as history)`, "9: ad | ad > ", "8: ca | ca > ")
+	check(s, err, `new: ec | ec > (what "z" .*not in the training data.*history)`, "9: ad | ad > ", "8: ca | ca > ")
 	s, err = StreamRecords(spec, root+"/rated.csv", train)
-	check(s, err, `9: ed | aedc > (what "b" lacks its user or its time, so it is not used as history)`, "bad record in line 6")
+	check(s, err, `9: ed | aedc > (what "b" .*user or .*time.*history)`, "bad record in line 6")
 
 	type row = map[string]any
 	values, err := NewValues(spec, train)
@@ -119,11 +128,11 @@ func TestNewRecordsExtendHistories(t *testing.T) {
 	check(values.Stream(9), nil, "9: a | a > ") // nothing is remembered
 
 	train.Fit.Interactions.Extensible = false
-	const ignored = `9: a | a > (column "what" is ignored, because the model was trained with lockstep 0.4; retrain the model to use these items as history)`
+	const ignored = `9: a | a > (column "what" .*ignored.*lockstep 0\.4.*retrain)`
 	values, err = NewValues(spec, train)
 	check(values.Stream(row{"who": 9, "what": "d"}), err, ignored)
 	s, err = StreamRecords(spec, root+"/items.csv", train)
-	if cuts := cutsOf(t, s, err, train); len(cuts) != 6 || cuts[1] != ignored {
+	if cuts := cutsOf(t, s, err, train); len(cuts) != 6 || !matchesCut(ignored, cuts[1]) {
 		t.Errorf("a model of release 0.4 reads %q", cuts)
 	}
 }
@@ -239,9 +248,10 @@ func TestRowsWithoutAUserKeepTheirAnswers(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"t.csv": []byte(ratings), "items.csv": []byte("who,what\n,a\n9,d\n,c\n")})
 	spec, train, _ := build(t, ratingsSection, root)
 	s, err := StreamRecords(spec, root+"/items.csv", train)
-	const nobody = `:  |  > (who "" is not in the training data, so the most popular items are recommended)`
-	if diff := cmp.Diff([]string{nobody, "9: ad | ad > ", nobody}, cutsOf(t, s, err, train)); diff != "" {
-		t.Error(diff)
+	const nobody = `:  |  > (who "" .*not in the training data.*popular)`
+	want := []string{nobody, "9: ad | ad > ", nobody}
+	if got := cutsOf(t, s, err, train); !slices.EqualFunc(want, got, matchesCut) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

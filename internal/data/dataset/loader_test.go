@@ -247,7 +247,7 @@ func TestFileOfOtherLength(t *testing.T) {
 	spec, m, root := changed(t, false)
 	shorter := map[string][]byte{"images": idxFile(ramp(100*28), 100, 4, 7), "labels": idxFile(labels(100, 4), 100)}
 	_, err := Open(t.Context(), spec, writeFiles(t, shorter), m, "")
-	if err == nil || !strings.Contains(err.Error(), "the file has 100 records, but it had 3000 when the job was submitted") {
+	if err == nil || !matches(` 100 records.* 3000 .*submitted`, err.Error()) {
 		t.Errorf("%v", err)
 	}
 	_, err = Open(t.Context(), spec, t.TempDir(), m, "")

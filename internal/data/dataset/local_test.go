@@ -39,7 +39,7 @@ func TestProfileNamesWhatIsAlmostNumbersOrDates(t *testing.T) {
 		field      func(int) string
 		kind, want string
 	}{
-		{each("#/01/2024", "01/#/2024"), "category", `some begin with the day and some with the month, such as "24/01/2024"`},
+		{each("#/01/2024", "01/#/2024"), "category", `day .*month.*"24/01/2024"`},
 		{each("#-sij-24", "#-velj-24"), "category", `not read as dates, because of values such as "10-sij-24"`},
 		{each("#-01-24"), "category", "not read as dates"},
 		{each("$#.50", "€#.50"), "category", `not read as numbers, because of values such as "€17.50"`},
@@ -49,7 +49,7 @@ func TestProfileNamesWhatIsAlmostNumbersOrDates(t *testing.T) {
 		{each("PRO-#"), "category", ""}, {each("R#"), "category", ""}, {each("PEN#"), "category", ""}, {each("453#"), "number", ""},
 	} {
 		table := profileOf(t, rowsOf("x,z,y", 200, func(i int) string { return fmt.Sprint(c.field(i), ",", noise(2, i), ",", noise(3, i)) }), "y")
-		if table.Columns[0].Type != c.kind || len(table.Warnings) != min(len(c.want), 1) || !strings.Contains(fmt.Sprint(table.Warnings), c.want) {
+		if table.Columns[0].Type != c.kind || len(table.Warnings) != min(len(c.want), 1) || !matches(c.want, fmt.Sprint(table.Warnings)) {
 			t.Errorf("%s is a %s with the warnings %v, want %s and %s", c.field(0), table.Columns[0].Type, table.Warnings, c.kind, c.want)
 		}
 	}

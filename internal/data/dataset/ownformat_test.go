@@ -3,10 +3,9 @@ package dataset
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 )
 
 // readNew fits a job to t.csv and streams new.csv. It returns the inputs or the error of each
@@ -94,9 +93,9 @@ func TestHeaderlessTexts(t *testing.T) {
 }
 
 func TestRecordWarnings(t *testing.T) {
-	const areas, advice = "x,y\n30,1\n150,2\n", "; check its unit and number format"
+	const areas = "x,y\n30,1\n150,2\n"
 	far := func(line int, v string) string {
-		return fmt.Sprintf(`%d column "x": %s is outside the training range, 30 to 150%s`, line, v, advice)
+		return fmt.Sprintf(`^%d column "x": %s .*outside.* 30 to 150\b.*unit.*format`, line, v)
 	}
 	kind := func(kind string) map[string]any {
 		return map[string]any{"columns": map[string]any{"x": kind}, "unknown": "zero"}
@@ -108,18 +107,18 @@ func TestRecordWarnings(t *testing.T) {
 		want           []string
 	}{
 		{"range", nil, areas, "x\n80\n80000\n160\n-999\n", []string{far(3, "80000"), far(5, "-999")}},
-		{"bounded", nil, areas, "x\n" + strings.Repeat("900\n", 50), []string{far(2, "900"), far(3, "900"), far(4, "900"), "0 47 more warnings not shown"}},
+		{"bounded", nil, areas, "x\n" + strings.Repeat("900\n", 50), []string{far(2, "900"), far(3, "900"), far(4, "900"), "^0 47 more warnings"}},
 		{"series", map[string]any{"format": "series", "target": "x", "window": 2}, "x\n30\n150\n40\n", "x\n900\n50\n60\n", []string{far(2, "900")}},
-		{"category", kind("category"), "x,y\na,1\nb,2\n", "x\na\nC\n", []string{`3 column "x": category "C" is not in the training set, so the model ignores it`}},
+		{"category", kind("category"), "x,y\na,1\nb,2\n", "x\na\nC\n", []string{`^3 column "x": category "C" .*not in the training set.*ignores`}},
 		{"tokens", kind("text"), "x,y\ngood film,1\nbad film,2\n", "x\ngood book\nein guter film\n",
-			[]string{`3 column "x": the vocabulary lacks 2 of 3 tokens; unless the text consists of names, check its language and encoding`}},
+			[]string{`^3 column "x": .*vocabulary.* 2 of 3 tokens.*language.*encoding`}},
 		{"assumed notation", nil, "x,n,y\n1.5,1,1\n9.5,2,2\n", "x\tn\n2.125\t1\n",
-			[]string{`2 column "x": "2.125" was read as a decimal number; set data.decimal if its point or comma separates thousands`}},
+			[]string{`^2 column "x": "2\.125" .*decimal number.*data\.decimal`}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, got := readNew(t, c.more, c.train, c.records)
-			if diff := cmp.Diff(c.want, got); diff != "" {
-				t.Errorf("warnings (-want +got):\n%s", diff)
+			if !slices.EqualFunc(c.want, got, matches) {
+				t.Errorf("warnings %q, want matches of %q", got, c.want)
 			}
 		})
 	}

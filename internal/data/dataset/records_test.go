@@ -121,10 +121,10 @@ func TestBadRecords(t *testing.T) {
 		want    string
 	}{
 		"no column":          {csvSection, "area,where\n1,north\n", `has no column "age"`},
-		"unknown category":   {csvSection, "area,where,age\n1,nort,2\n", `line 2: column "where": category "nort" is not in the training set; did you mean "north"?`},
+		"unknown category":   {csvSection, "area,where,age\n1,nort,2\n", `line 2: column "where": category "nort" is not in the training set; did you mean "north"\?`},
 		"no number":          {csvSection, "area,where,age\n1,north,2\nbig,north,2\n", `line 3: column "area": "big" is not a number; correct it`},
-		"missing":            {strict, "area,where,age\n1,north,\n", `line 2: column "age" is missing (""); fill it in`},
-		"missing category":   {strict, "area,where,age\n1,NA,5\n", `line 2: column "where" is missing ("NA"); fill it in`},
+		"missing":            {strict, "area,where,age\n1,north,\n", `line 2: column "age" is missing \(""\); fill it in`},
+		"missing category":   {strict, "area,where,age\n1,NA,5\n", `line 2: column "where" is missing \("NA"\); fill it in`},
 		"fill by job only":   {with(strict, map[string]any{"missing": "error"}), "area,where,age\n1,north,\n", `column "age" is missing`},
 		"no rows":            {csvSection, "area,where,age\n", "has no records"},
 		"empty":              {csvSection, "", "is empty"},
@@ -132,9 +132,9 @@ func TestBadRecords(t *testing.T) {
 		"series too short":   {series, "area,where,age,price\n1,north,2,3\n", "has 1 row, but the model reads a window of 2"},
 		"series, no target":  {series, "area,where,age\n1,north,2\n", `has no column "price"`},
 		"series, target gap": {with(series, map[string]any{"missing": "drop"}), "area,where,age,price\n1,north,2,\n1,north,2,3\n", `line 2: column "price" is missing`},
-		"other images":       {idxSection, string(idxFile(ramp(18), 2, 3, 3)), "the images have the shape (1, 3, 3), but the training images have (1, 2, 4)"},
-		"no image":           {folders, strings.Repeat("RIFF", 200), "the path is neither a tar archive nor a folder; use an image, or a folder"},
-		"short text":         {folders, "cats", "the path is neither a tar archive nor a folder; use an image, or a folder"},
+		"other images":       {idxSection, string(idxFile(ramp(18), 2, 3, 3)), `shape \(1, 3, 3\).*training images .*\(1, 2, 4\)`},
+		"no image":           {folders, strings.Repeat("RIFF", 200), "neither .*tar.*folder.*use an image.*folder"},
+		"short text":         {folders, "cats", "neither .*tar.*folder.*use an image.*folder"},
 		"running text":       {map[string]any{"format": "text", "train": "houses.csv", "length": 4}, "a house", ", so it cannot predict records"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -143,7 +143,7 @@ func TestBadRecords(t *testing.T) {
 			spec, train, _ := build(t, c.section, root)
 			t.Chdir(root)
 			_, err := openRecords(t.Context(), spec, "new", fitOf(train))
-			if err == nil || !strings.Contains(err.Error(), c.want) {
+			if err == nil || !matches(c.want, err.Error()) {
 				t.Errorf("error %v, want %s", err, c.want)
 			}
 			if _, err = openRecords(t.Context(), spec, "none", fitOf(train)); name != "running text" && (err == nil || err.Error() != "none: "+oserr.MissingData) {

@@ -45,7 +45,7 @@ func TestListsOfNumbersOrDecimals(t *testing.T) {
 
 func TestClassesThatDifferByCase(t *testing.T) {
 	table := profileOf(t, rowsOf("x,y", 60, func(i int) string { return fmt.Sprint(noise(2, i), ",", []string{"Yes", "yes", "No", "no."}[i%4]) }), "y")
-	if got := fmt.Sprint(table.Warnings); !strings.Contains(got, `"Yes" and "yes"; spell them the same way in the file if there should be only 2`) {
+	if got := fmt.Sprint(table.Warnings); !matches(`"Yes" and "yes".*spell.* only 2\b`, got) {
 		t.Errorf("the warnings are %s", got)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -90,9 +89,9 @@ func TestWindows(t *testing.T) {
 // What cannot be put in order is an error that says what to do.
 func TestBadTimes(t *testing.T) {
 	for text, want := range map[string]string{
-		"2024-01-01,1\n2024-01-02,1\n2024-01-05,1\n2024-01-06,1\n": "t.csv: line 4: 2 points in time are missing before 2024-01-05, and there are 1 gap in all; use `--set data.missing=drop` (or last, mean or zero)",
-		"2024-01-01,1\n2024-01-02,1\n2024-01-01,1\n":               "t.csv: line 4: this row has the same time as line 2; remove one of them, or, if the file holds several series, set data.by to the columns that identify them",
-		"01/02/2024,1\n02/02/2024,1\n03/02/2024,1\n":               "t.csv: dates such as 01/02/2024 may begin with the day or the month; use `--set data.dates=dmy` or `--set data.dates=mdy`",
+		"2024-01-01,1\n2024-01-02,1\n2024-01-05,1\n2024-01-06,1\n": "t.csv: line 4: 2 points .*missing before 2024-01-05.* 1 gap.*`--set data.missing=drop`.*last, mean or zero",
+		"2024-01-01,1\n2024-01-02,1\n2024-01-01,1\n":               `t.csv: line 4: .*same time.* line 2\b.*remove.*data\.by`,
+		"01/02/2024,1\n02/02/2024,1\n03/02/2024,1\n":               "t.csv: .*01/02/2024.*`--set data.dates=dmy`.*`--set data.dates=mdy`",
 		"10:00,1\n11:00,1\n":                                       `t.csv: line 2: column "day": "10:00" is a time of day without a date; add the date column too`,
 		"soon,1\n":                                                 `t.csv: line 2: column "day": "soon" is not a time; correct it`,
 		"1,1\n2024-01-01,1\n":                                      `t.csv: line 3: column "day": "2024-01-01" has a different format than other times`,
@@ -100,7 +99,7 @@ func TestBadTimes(t *testing.T) {
 	} {
 		root := writeFiles(t, map[string][]byte{"t.csv": []byte("day,n\n" + text)})
 		_, _, err := Build(t.Context(), decodeSpec(t, with(visitSection, map[string]any{"by": nil, "missing": nil})), root)
-		if err == nil || !strings.Contains(err.Error(), want) {
+		if err == nil || !matches(want, err.Error()) {
 			t.Errorf("%s gives %v\nwant %s", text, err, want)
 		}
 	}
@@ -220,9 +219,9 @@ func TestWarningsOfTime(t *testing.T) {
 		section map[string]any
 		want    []string
 	}{
-		"sorted": {visitSection, []string{"data.time: t.csv: line 7: this row is earlier than the row before it, so the rows were sorted by time",
+		"sorted": {visitSection, []string{"data.time: t.csv: line 7: .*earlier.*sorted",
 			"data.time: t.csv: line 9: .* a gap .* data.missing .drop.",
-			"data.missing: t.csv: 2 of 6 windows are left out because they contain a missing value; fill in the missing values"}},
+			"data.missing: t.csv: 2 of 6 windows .*left out.*missing value.*fill in"}},
 		"not named": {with(plain, map[string]any{"columns": map[string]any{"day": "ignore", "shop": "ignore"}}),
 			[]string{"data.time: t.csv: column \"day\" .* evenly spaced.*`--set data.time=day`.* data.by"}},
 		"counted": {with(plain, map[string]any{"train": "count.csv", "columns": map[string]any{"day": "ignore", "no": "ignore"}}),
@@ -237,7 +236,6 @@ func TestWarningsOfTime(t *testing.T) {
 		for _, w := range seen.Warnings {
 			got = append(got, w.String())
 		}
-		matches := func(pattern, warning string) bool { return regexp.MustCompile(pattern).MatchString(warning) }
 		if !slices.EqualFunc(c.want, got, matches) {
 			t.Errorf("%s: the warnings are %q, want matches of %q", name, got, c.want)
 		}

@@ -56,22 +56,23 @@ func splitsOf(t *testing.T, section map[string]any, files map[string]string) (sp
 	return splits
 }
 
+// promotions is a series whose column p is known one step beyond the last target.
+const promotions = "t,p,n\n1,0,1\n2,1,2\n3,0,3\n4,1,4\n5,1,\n"
+
 func TestForecastRecords(t *testing.T) {
 	type fields = map[string]any
-	const promotions = "t,p,n\n1,0,1\n2,1,2\n3,0,3\n4,1,4\n5,1,\n"
 	for name, c := range map[string]struct {
 		section fields
 		text    string
 		want    []string
 	}{
-		"steps":        {fields{"horizon": []any{1, 2}}, counting(1, 5), []string{"1 2>3 4, 2 3>4 5"}},
-		"later steps":  {fields{"horizon": []any{2, 3}}, counting(1, 5), []string{"1 2>4 5"}},
-		"columns":      {fields{"horizon": []any{1, 2}, "target": []any{"n", "m"}}, "t,x,m,n\n1,7,10,1\n2,8,20,2\n3,9,30,3\n4,9,40,4\n", []string{"1 10 7 2 20 8>3 30 4 40"}},
-		"stride":       {fields{"stride": 2}, counting(1, 7), []string{"1 2>3, 3 4>5, 5 6>7"}},
-		"known":        {fields{"known": "p"}, promotions, []string{"1 0 1 2 1 0>3, 2 1 0 3 0 1>4"}},
-		"known steps":  {fields{"known": "p", "horizon": []any{1, 2}}, promotions, []string{"1 0 0 2 1 1>3 4"}},
-		"short window": {fields{"known": "p", "horizon": []any{1, 3}}, promotions, []string{"data.window: a window of 2 rows is too short to forecast 3 steps with data.known or data.calendar; set data.window to at least 3"}},
-		"calendar":     {fields{"calendar": "weekday", "window": 1}, counting(6, 8), []string{"6 0 0 0 0 0 0 1>7, 7 1 0 0 0 0 0 0>8"}},
+		"steps":       {fields{"horizon": []any{1, 2}}, counting(1, 5), []string{"1 2>3 4, 2 3>4 5"}},
+		"later steps": {fields{"horizon": []any{2, 3}}, counting(1, 5), []string{"1 2>4 5"}},
+		"columns":     {fields{"horizon": []any{1, 2}, "target": []any{"n", "m"}}, "t,x,m,n\n1,7,10,1\n2,8,20,2\n3,9,30,3\n4,9,40,4\n", []string{"1 10 7 2 20 8>3 30 4 40"}},
+		"stride":      {fields{"stride": 2}, counting(1, 7), []string{"1 2>3, 3 4>5, 5 6>7"}},
+		"known":       {fields{"known": "p"}, promotions, []string{"1 0 1 2 1 0>3, 2 1 0 3 0 1>4"}},
+		"known steps": {fields{"known": "p", "horizon": []any{1, 2}}, promotions, []string{"1 0 0 2 1 1>3 4"}},
+		"calendar":    {fields{"calendar": "weekday", "window": 1}, counting(6, 8), []string{"6 0 0 0 0 0 0 1>7, 7 1 0 0 0 0 0 0>8"}},
 		"missing step": {fields{"horizon": []any{1, 2}, "missing": "last"}, "t,n\n1,1\n2,2\n3,3\n5,5\n6,6\n7,7\n",
 			[]string{"1 2>3 NaN, 2 3>NaN 5, 3 5>6 7"}},
 		"fractions": {fields{"test": fields{"fraction": 0.25}, "validation": fields{"fraction": 0.3}}, counting(1, 8),
@@ -80,24 +81,34 @@ func TestForecastRecords(t *testing.T) {
 			[]string{"1 2>3 4", "3 4>5 6, 4 5>6 7", "6 7>8 9"}},
 		"dates": {fields{"test": fields{"from": "2024-01-07"}, "validation": fields{"from": "6 Jan 2024"}, "horizon": 2}, counting(1, 7),
 			[]string{"1 2>4, 2 3>5", "3 4>6", "4 5>7"}},
-		"no date": {fields{"test": fields{"from": "soon"}}, counting(1, 7),
-			[]string{`data.test.from: "soon" does not match the format of the time column; expected a time such as 2024-01-07`}},
-		"too late": {fields{"test": fields{"from": "2025-01-01"}}, counting(1, 7),
-			[]string{"t.csv: no rows are left for this split; check the settings skip, take, fraction, last and from"}},
-		"too few": {fields{"test": fields{"last": 1}, "horizon": []any{1, 2}}, counting(1, 7),
-			[]string{"t.csv: this split is too short: one forecast needs 2 rows after 2 earlier ones; hold out more rows"}},
 		"doubled hour": {nil, "t,n\n2023-10-29 01:00,1\n2023-10-29 02:00,2\n2023-10-29 02:00,3\n2023-10-29 03:00,4\n2023-10-29 04:00,5\n", []string{"1 2>3, 2 3>4, 3 4>5"}},
 		"doubled half hours": {nil, "t,n\n2023-11-05 00:30,1\n2023-11-05 01:00,2\n2023-11-05 01:30,3\n2023-11-05 01:00,4\n2023-11-05 01:30,5\n2023-11-05 02:00,6\n",
 			[]string{"1 2>3, 2 3>4, 3 4>5, 4 5>6"}},
-		"skipped hour": {nil, "t,n\n2024-03-31 00:00,1\n2024-03-31 01:00,2\n2024-03-31 03:00,3\n2024-03-31 04:00,4\n", []string{"1 2>3, 2 3>4"}},
-		"doubled on a Monday": {nil, "t,n\n2023-10-30 01:00,1\n2023-10-30 02:00,2\n2023-10-30 02:00,3\n",
-			[]string{"t.csv: line 4: this row has the same time as line 3; remove one of them, or, if the file holds several series, set data.by to the columns that identify them. " +
-				"To sum the rows of each hour, as for sales, train with `--set data.period=hour`"}},
+		"skipped hour":  {nil, "t,n\n2024-03-31 00:00,1\n2024-03-31 01:00,2\n2024-03-31 03:00,3\n2024-03-31 04:00,4\n", []string{"1 2>3, 2 3>4"}},
 		"compact hours": {nil, "t,n\n2023110622,1\n2023110623,2\n2023110700,3\n2023110701,4\n", []string{"1 2>3, 2 3>4"}},
 		"ISO weeks":     {nil, "t,n\n2020-W52,1\n2020-W53,2\n2021-W01,3\n", []string{"1 2>3"}},
 	} {
 		if diff := cmp.Diff(c.want, splitsOf(t, c.section, map[string]string{"t.csv": c.text})); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+func TestForecastRecordsAreRefused(t *testing.T) {
+	type fields = map[string]any
+	for name, c := range map[string]struct {
+		section    fields
+		text, want string
+	}{
+		"short window": {fields{"known": "p", "horizon": []any{1, 3}}, promotions, `^data\.window: .* 2 rows .* 3 steps .*data\.known.*data\.calendar.*data\.window .*at least 3$`},
+		"no date":      {fields{"test": fields{"from": "soon"}}, counting(1, 7), `^data\.test\.from: "soon" .*format.* 2024-01-07`},
+		"too late":     {fields{"test": fields{"from": "2025-01-01"}}, counting(1, 7), `^t\.csv: no rows .*skip, take, fraction, last and from`},
+		"too few":      {fields{"test": fields{"last": 1}, "horizon": []any{1, 2}}, counting(1, 7), `^t\.csv: .*too short.* 2 rows after 2 .*hold out more`},
+		"doubled on a Monday": {nil, "t,n\n2023-10-30 01:00,1\n2023-10-30 02:00,2\n2023-10-30 02:00,3\n",
+			`^t\.csv: line 4: .*same time.* line 3\b.*remove.*data\.by.*--set data\.period=hour`},
+	} {
+		if got := splitsOf(t, c.section, map[string]string{"t.csv": c.text}); len(got) != 1 || !matches(c.want, got[0]) {
+			t.Errorf("%s: got %q, want an error that matches %s", name, got, c.want)
 		}
 	}
 }
@@ -269,10 +280,10 @@ func TestForecastOfValues(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"2024-02-05[2 1 5 1 0 0 0 0 0 0]", `the series has no value of the known column "p" for 2024-02-05; add rows with the known columns and empty targets for the next 1 step`,
-		`the model uses calendar features, so the last row with a target must have a date in column "t"`}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+	want := []string{`^2024-02-05\[2 1 5 1 0 0 0 0 0 0\]$`, `known column "p" .*2024-02-05.*add rows.*empty targets.* 1 step`,
+		`calendar.*last row.*date.*column "t"`}
+	if !slices.EqualFunc(want, got, matches) {
+		t.Errorf("got %q, want matches of %q", got, want)
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"image/jpeg"
 	"image/png"
 	"math/rand/v2"
+	"regexp"
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -128,15 +128,15 @@ func TestRefusedPictures(t *testing.T) {
 		return slices.Concat(small[:12], ihdr, binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(ihdr)), small[33:])
 	}
 	for want, data := range map[string][]byte{
-		"is empty; copy it again":                                                             nil,
-		`is not an image (it begins with "<!DOCTYPE html>`:                                    []byte("<!DOCTYPE html><title>404</title>"),
-		"is in the format HEIC, which lockstep cannot read; save it as JPEG or PNG":           []byte("\x00\x00\x00\x18ftypheic\x00\x00\x00\x00"),
-		"is a truncated PNG file; copy it again":                                              small[:50],
-		"cannot be decoded as PNG: flate: corrupt input":                                      slices.Concat(small[:45], []byte("!!!!"), small[49:]),
-		"has 60000 x 60000 pixels, which exceeds the limit of 67108864 pixels; scale it down": sized(60000, 60000),
-		fmt.Sprintf("declares 5000 x 5000 pixels, which %d bytes cannot hold", len(small)):    sized(5000, 5000),
+		"is empty; copy it again":                                                          nil,
+		`is not an image \(it begins with "<!DOCTYPE html>`:                                []byte("<!DOCTYPE html><title>404</title>"),
+		"format HEIC.*JPEG or PNG":                                                         []byte("\x00\x00\x00\x18ftypheic\x00\x00\x00\x00"),
+		"is a truncated PNG file; copy it again":                                           small[:50],
+		"cannot be decoded as PNG: flate: corrupt input":                                   slices.Concat(small[:45], []byte("!!!!"), small[49:]),
+		" 60000 x 60000 .*limit.* 67108864 .*scale":                                        sized(60000, 60000),
+		fmt.Sprintf("declares 5000 x 5000 pixels, which %d bytes cannot hold", len(small)): sized(5000, 5000),
 	} {
-		if _, err := Decode(data, white); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Decode(data, white); err == nil || !regexp.MustCompile(want).MatchString(err.Error()) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -46,9 +47,6 @@ func TestJSONRows(t *testing.T) {
 		`{"train": [[1], [2]], "test": [[3]], "about": "numbers"}`:         "\n0 1\n0 2",
 		`{"records": [{"a": "é"}], "version": 1}`:                          "a\n0 é",
 		`{"a": 1, "b": [2, 3]}`:                                            "a|b\n0 1|[2, 3]",
-		`{"one": [[1]], "two": [[2]]}`:                                     "has several lists of records (one, two), and none is called train; save the list that you want as a separate file",
-		`{"a": 1}` + "\n[2]":                                               "a\n1 1\nline 2 is not valid JSON for a table: this record is not an object, but other records are",
-		"[1]\n2":                                                           "\n1 1\nline 2 is not valid JSON for a table: this record is not a list, but other records are",
 		`{"a": NaN, "b": "\"NaN"}` + "\n" + `{"a": -Infinity, "b": [NaN]}`: "a|b\n1 -|\"NaN\n2 -inf|[null]",
 		"[[NaN,\nInfinity]]":                                               "\n0 -|inf",
 		`[]`:                                                               "",
@@ -57,6 +55,18 @@ func TestJSONRows(t *testing.T) {
 	} {
 		if got := jsonRowsOf(t, text, JSONOptions{List: "train"}); got != want {
 			t.Errorf("%s\ngives %q\nwant  %q", text, got, want)
+		}
+	}
+}
+
+func TestJSONRowsThatAreNotATable(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"one": [[1]], "two": [[2]]}`: `^.*several lists.*\(one, two\).* train\b.*separate file$`,
+		`{"a": 1}` + "\n[2]":           "^a\n1 1\nline 2 " + ErrJSON.Error() + ".*not an object.*$",
+		"[1]\n2":                       "^\n1 1\nline 2 " + ErrJSON.Error() + ".*not a list.*$",
+	} {
+		if got := jsonRowsOf(t, text, JSONOptions{List: "train"}); !regexp.MustCompile(want).MatchString(got) {
+			t.Errorf("%s\ngives %q\nwant a match of %q", text, got, want)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package weights
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -146,19 +147,19 @@ func TestStartRefuses(t *testing.T) {
 		want    string
 	}{
 		"shape": {`, rename: [{from: '^module\.', to: body.}]`, trunk(),
-			"start.weights: w.safetensors does not fit the network: head.weight has shape (9, 2), but head.weight of the network has (3, 2); rename these tensors with start.rename, or leave them out with start.skip"},
+			`start\.weights: w\.safetensors .*head\.weight .*\(9, 2\).*head\.weight .*network.*\(3, 2\).*start\.rename.*start\.skip`},
 		"nothing": {"", trunk()[:7], "start.weights: no tensor name in w.safetensors matches a tensor of the network: the file has module.fc.weight, module.fc.bias, " +
 			"module.norm.weight, module.norm.bias, module.norm.running_mean, module.norm.running_var; the network has body.fc.weight, body.fc.bias, " +
 			"body.norm.weight, body.norm.bias, body.norm.running_mean, body.norm.running_var, head.weight, head.bias; give the layers the same names or use start.rename"},
 		"two": {`, rename: [{from: '.*bias', to: head.bias}]`, []safetensors.Tensor{ramp("a.bias", 0, 3), ramp("b.bias", 0, 3)}, "a.bias and b.bias both match head.bias"},
 		"integers": {"", []safetensors.Tensor{{Name: "head.bias", Shape: []int{3}, I32: []int32{1, 2, 3}}},
-			"head.bias is of type I32, but weights must be floating-point numbers; rename these tensors with start.rename, or leave them out with start.skip"},
+			`head\.bias .*I32.*floating-point.*start\.rename.*start\.skip`},
 		"checksum": {", sha256: " + strings.Repeat("ab", 32), trunk(), "but the job requires abab"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			spec, plan := network(t, c.start)
 			_, _, err := load(&spec.Start, writeFile(t, c.tensors...), plan)
-			if err == nil || !strings.Contains(err.Error(), c.want) {
+			if err == nil || !regexp.MustCompile(c.want).MatchString(err.Error()) {
 				t.Fatalf("error %v, want %q", err, c.want)
 			}
 			if err := spec.Explain(err); !strings.HasPrefix(err.Error(), "job.yaml:9:") {

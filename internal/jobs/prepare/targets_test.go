@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -13,7 +13,7 @@ import (
 func TestTargetsMustBeDistributions(t *testing.T) {
 	for _, c := range []struct{ last, normalise, want string }{
 		{"0.1,0.9", "none", ""},
-		{"0.1,0.5", "none", "record 5: kl_divergence needs targets that are at least 0 and sum to 1, but these sum to 0.6"},
+		{"0.1,0.5", "none", `record 5: kl_divergence .*at least 0.*sum to 1\b.* 0\.6\b`},
 		{"0.1,0.9", "standard", "normalise_target=none"},
 	} {
 		root := t.TempDir()
@@ -25,7 +25,7 @@ func TestTargetsMustBeDistributions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := New(t.Context(), spec, root); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
+		if _, err := New(t.Context(), spec, root); (err == nil) != (c.want == "") || !regexp.MustCompile(c.want).MatchString(fmt.Sprint(err)) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
