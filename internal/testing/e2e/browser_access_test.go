@@ -45,12 +45,15 @@ func TestBrowserFirefoxTrainsOnAFolder(t *testing.T) {
 	noError(t, firefox.Navigate(url+"/#/submit"))
 	noError(t, firefox.WaitFor(time.Minute, `document.querySelector('input[webkitdirectory]:enabled')`))
 	noError(t, firefox.ChooseFolder("label:has([webkitdirectory])", folder))
-	for _, step := range []string{
-		showing("main", "300 records"), showing("main", "70 records"), clicking("Submit"), clicking("flats-1"),
-		showing("h2", "70 test records"), clicking("Download the model"),
-	} {
-		noError(t, firefox.WaitFor(time.Minute, step))
+	follow := func(steps ...string) {
+		for _, step := range steps {
+			noError(t, firefox.WaitFor(time.Minute, step))
+		}
 	}
+	follow(showing("main", "300 records"), showing("main", "70 records"), clicking("Submit"), clicking("flats-1"))
+	// The worker has a lower priority than the browsers, so its training must not count against the page's time limit.
+	h.run("anna", "", "watch", "flats-1")
+	follow(showing("h2", "70 test records"), clicking("Download the model"))
 
 	// Firefox creates an empty file first, and replaces it once the download is complete.
 	model, reference := filepath.Join(downloads, "flats-1.safetensors"), filepath.Join(t.TempDir(), "reference.safetensors")
