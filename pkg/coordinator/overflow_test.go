@@ -111,3 +111,36 @@ func TestSmallLeaderStaysIfAnotherWouldNotHelp(t *testing.T) {
 		}
 	})
 }
+
+// The followers of a full cluster do not know yet of an upload that the leader has just admitted, so they seem to have space.
+func TestEqualCoordinatorsDoNotPromiseSpaceTwice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 3, func(c *Config) { c.SentData = largeStore })
+		leader := g.nodes[g.leader()].c
+		term := leader.leading.Load()
+		c, err := client.New(client.Config{Coordinators: []string{g.peers[g.leader()]}, Security: g.through(g.machine)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		upload := func(letter string) error {
+			file := filepath.Join(t.TempDir(), "data.txt")
+			if err := os.WriteFile(file, []byte(strings.Repeat(letter, largeStore*2/3)), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			_, err := c.SendData(g.ctx(), filepath.Dir(file), []string{file}, nil)
+			return err
+		}
+
+		if err := upload("a"); err != nil {
+			t.Fatal(err)
+		}
+		err = upload("b")
+		if refusal, ok := errors.AsType[*client.Error](err); !ok || refusal.Code != codes.ResourceExhausted {
+			t.Errorf("the second upload gets %v, want a refusal for lack of space", err)
+		}
+		if leader.leading.Load() != term {
+			t.Error("the leader has changed")
+		}
+	})
+}

@@ -39,10 +39,16 @@ func (s *Store) handOver(ctx context.Context, r *pb.ReplicateRequest) bool {
 
 // handOverForSpace transfers the leadership if a quorum without this node has space for the given number of bytes, and
 // reports whether it did. The files in the given file lists do not count as space that could be freed.
+//
+// The quorum must also have space for the uploads in progress. Followers learn of an upload up to a second after the
+// leader, and until then they report its space as free. Without this margin, a full cluster of equal coordinators would
+// change its leader, and the new leader would promise that space a second time. A follower that already knows an upload
+// counts it twice, which errs on the safe side by at most the capacity of this node.
 func (s *Store) handOverForSpace(bytes int64, lists ...string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), roomTimeout)
 	defer cancel()
-	return bytes > 0 && s.handOver(ctx, &pb.ReplicateRequest{RoomBytes: bytes, HeldLists: lists})
+	_, uploading := s.Blobs.Admitted(nil)
+	return bytes > 0 && s.handOver(ctx, &pb.ReplicateRequest{RoomBytes: bytes + uploading, HeldLists: lists})
 }
 
 // FetchToPrepare is like [Store.Fetch], for the files of a job that the leader is about to prepare. It returns
