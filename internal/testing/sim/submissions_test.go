@@ -246,13 +246,17 @@ func (o *office) play(u *submission) {
 			continue
 		}
 
-		u.disturbed = true
 		if u.vanishes {
 			port.Close()
 		} else {
 			_, err := o.client.Cancel(o.t.Context(), pending[i].Id)
+			// A client withdraws its submission if the upload is refused, which can happen after the listing above.
+			if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.NotFound {
+				continue
+			}
 			o.check(err)
 		}
+		u.disturbed = true
 	}
 }
 
