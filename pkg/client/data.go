@@ -144,6 +144,14 @@ func (c *Client) send(ctx context.Context, p *blobstore.Upload, progress Progres
 	var refusal error
 	for range c.conns {
 		full, err := c.sendToOne(ctx, p, progress, limit)
+		// OutOfRange here means that the coordinator keeps evicting the partly sent files. The space of an upload without
+		// an announcement is reserved only where it was checked, so that reservation is lost if that coordinator fails.
+		if hasCode(err, codes.OutOfRange) {
+			if err := c.checkRoom(ctx, p, limit); err != nil {
+				return err
+			}
+			full, err = c.sendToOne(ctx, p, progress, limit)
+		}
 		if full == nil || err == nil {
 			return err
 		}
