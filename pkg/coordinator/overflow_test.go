@@ -6,8 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
@@ -141,6 +143,29 @@ func TestEqualCoordinatorsDoNotPromiseSpaceTwice(t *testing.T) {
 		}
 		if leader.leading.Load() != term {
 			t.Error("the leader has changed")
+		}
+	})
+}
+
+// A follower waits a second before it reports that it has no space. Other uploads must not queue up behind that wait.
+func TestRefusalsDoNotWaitForEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, 3, func(c *Config) { c.SentData = largeStore })
+		leader := g.leader()
+
+		began := time.Now()
+		var users sync.WaitGroup
+		for i := range 4 {
+			users.Go(func() {
+				err := g.submitFile(leader, largeStore+1+i)
+				if refusal, ok := errors.AsType[*client.Error](err); !ok || refusal.Code != codes.ResourceExhausted {
+					t.Errorf("an upload that fits nowhere: %v", err)
+				}
+			})
+		}
+		users.Wait()
+		if took := time.Since(began); took >= 2*time.Second {
+			t.Errorf("four refusals took %s of simulated time, want less than two of them in turn", took)
 		}
 	})
 }

@@ -90,7 +90,7 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 
 // CheckUploadRoom checks that a quorum has disk space for an upload and for the shards (prepared data) that will be
 // built from it, in addition to the models of all unfinished jobs. If not, it returns blobstore.ErrFull, and does not
-// evict anything.
+// evict anything. Pass that error to [Store.HandOverIfShort], because this node may be the only one that lacks the space.
 //
 // Only the upload's file list, identified by id, needs to have been sent.
 func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(some, whole *blobstore.List) int64) error {
@@ -125,10 +125,8 @@ func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(
 	reclaimable := s.reclaimable()
 	room := s.Blobs.Room() + admitted + reclaimable - promised
 	if room < need {
-		if s.handOverForSpace(need + promised) {
-			return ErrHandedOver
-		}
-		return fmt.Errorf("%w: %s, and coordinator %s has %s left. %s", blobstore.ErrFull, what, s.conf.ID, blobstore.Bytes(max(room, 0)), s.whatToDelete())
+		err := fmt.Errorf("%w: %s, and coordinator %s has %s left. %s", blobstore.ErrFull, what, s.conf.ID, blobstore.Bytes(max(room, 0)), s.whatToDelete())
+		return &shortage{error: err, need: need + promised}
 	}
 	err = s.ensureQuorumRoom(ctx, need+promised-admitted-reclaimable)
 	if status.Code(err) == codes.ResourceExhausted {

@@ -51,6 +51,26 @@ func (s *Store) handOverForSpace(bytes int64, lists ...string) bool {
 	return bytes > 0 && s.handOver(ctx, &pb.ReplicateRequest{RoomBytes: bytes + uploading, HeldLists: lists})
 }
 
+// shortage is the error of [Store.CheckUploadRoom] if this node itself lacks the space for an upload.
+type shortage struct {
+	error
+	need int64 // need is the number of bytes that must be free.
+}
+
+func (e *shortage) Unwrap() error { return e.error }
+
+// HandOverIfShort takes an error of [Store.CheckUploadRoom]. If this node lacks space that a quorum has, it transfers
+// the leadership and returns ErrHandedOver. Otherwise it returns the error unchanged.
+//
+// Call it after [Store.AdmitUpload] has returned. A follower takes a second to report that it has no space, and other
+// uploads would have to wait that long for their turn.
+func (s *Store) HandOverIfShort(err error) error {
+	if short, ok := errors.AsType[*shortage](err); ok && s.handOverForSpace(short.need) {
+		return ErrHandedOver
+	}
+	return err
+}
+
 // FetchToPrepare is like [Store.Fetch], for the files of a job that the leader is about to prepare. It returns
 // ErrHandedOver if they fit on a quorum, but not on this node.
 func (s *Store) FetchToPrepare(ctx context.Context, root string, timeout time.Duration) error {

@@ -41,9 +41,11 @@ func (s *Service) admitUpload(ctx context.Context, r *pb.SubmitRequest, id strin
 	}
 
 	answer := &pb.CheckRoomResponse{}
+	var refusal error
 	err = s.Files.AdmitUpload(ctx, id, func() error {
-		if err := s.Files.CheckUploadRoom(ctx, id, func(some, whole *blobstore.List) int64 { return s.Intake.ShardBytes(ctx, r, some, whole) }); err != nil {
-			return jobcheck.Refusal(err)
+		refusal = s.Files.CheckUploadRoom(ctx, id, func(some, whole *blobstore.List) int64 { return s.Intake.ShardBytes(ctx, r, some, whole) })
+		if refusal != nil {
+			return refusal
 		}
 
 		// Some clients read their tables to estimate the size of the prepared data. They can skip that if the response
@@ -56,6 +58,9 @@ func (s *Service) admitUpload(ctx context.Context, r *pb.SubmitRequest, id strin
 		}
 		return err
 	})
+	if refusal != nil {
+		return nil, jobcheck.Refusal(s.Files.HandOverIfShort(refusal))
+	}
 	if err != nil {
 		return nil, s.Status(err)
 	}
