@@ -21,13 +21,13 @@ import (
 // smallStore is the size of the blob store of c1 in these tests, and largeStore is that of c2 and c3.
 const smallStore, largeStore = 100_000, 4_000_000
 
-// newUnevenGroup starts three coordinators, of which c1 has a much smaller store, and makes the given one the leader.
-// The jobs of this group have models of the given size, and only fetch their uploads instead of reading them.
-func newUnevenGroup(t *testing.T, leader string, modelBytes int64) *group {
+// newUnevenGroup starts three coordinators, of which c1 has a store of only smallBytes, and makes the given one the
+// leader. Its jobs have models of the given size, and only fetch their uploads instead of reading them.
+func newUnevenGroup(t *testing.T, leader string, smallBytes, modelBytes int64) *group {
 	g := newGroup(t, 3, func(c *Config) {
 		c.SentData = largeStore
 		if c.ID == "c1" {
-			c.SentData = smallStore
+			c.SentData = smallBytes
 		}
 	})
 	for _, n := range g.nodes {
@@ -84,7 +84,7 @@ func TestJobFitsIfAQuorumHasSpace(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := newUnevenGroup(t, c.leader, c.model)
+				g := newUnevenGroup(t, c.leader, smallStore, c.model)
 				if err := g.submitFile(c.receiver, c.upload); err != nil {
 					t.Fatal(err)
 				}
@@ -96,9 +96,20 @@ func TestJobFitsIfAQuorumHasSpace(t *testing.T) {
 	}
 }
 
+// The leader has reserved space for the upload, but has none for the model. The quorum needs space for each of them once.
+func TestJobsOwnUploadIsNotCountedTwice(t *testing.T) {
+	const upload = 1_100_000
+	synctest.Test(t, func(t *testing.T) {
+		g := newUnevenGroup(t, "c1", upload*3/2, largeStore-upload*3/2)
+		if err := g.submitFile("c2", upload); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestSmallLeaderStaysIfAnotherWouldNotHelp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newUnevenGroup(t, "c1", 0)
+		g := newUnevenGroup(t, "c1", smallStore, 0)
 		term := g.nodes["c1"].c.leading.Load()
 
 		if err := g.submitFile("c2", 10); err != nil {

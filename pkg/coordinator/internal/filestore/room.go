@@ -126,7 +126,7 @@ func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(
 	room := s.Blobs.Room() + admitted + reclaimable - promised
 	if room < need {
 		err := fmt.Errorf("%w: %s, and coordinator %s has %s left. %s", blobstore.ErrFull, what, s.conf.ID, blobstore.Bytes(max(room, 0)), s.whatToDelete())
-		return &shortage{error: err, need: need + promised}
+		return &shortage{error: err, need: need + promised - admitted}
 	}
 	err = s.ensureQuorumRoom(ctx, need+promised-admitted-reclaimable)
 	if status.Code(err) == codes.ResourceExhausted {

@@ -40,32 +40,41 @@ func (s *Store) handOver(ctx context.Context, r *pb.ReplicateRequest) bool {
 // handOverForSpace transfers the leadership if a quorum without this node has space for the given number of bytes, and
 // reports whether it did. The files in the given file lists do not count as space that could be freed.
 //
-// The quorum must also have space for the uploads in progress. Followers learn of an upload up to a second after the
-// leader, and until then they report its space as free. Without this margin, a full cluster of equal coordinators would
-// change its leader, and the new leader would promise that space a second time. A follower that already knows an upload
-// counts it twice, which errs on the safe side by at most the capacity of this node.
+// The quorum must also have space for the other uploads in progress. Followers reserve that space up to a second after
+// the leader, or never if the upload has no submission, and until then they report it as free. Without this margin, a
+// full cluster of equal coordinators would change its leader, and the new leader would promise that space a second
+// time. A follower that has reserved it counts it twice, which errs on the safe side by at most this node's capacity.
 func (s *Store) handOverForSpace(bytes int64, lists ...string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), roomTimeout)
 	defer cancel()
-	_, uploading := s.Blobs.Admitted(nil)
-	return bytes > 0 && s.handOver(ctx, &pb.ReplicateRequest{RoomBytes: bytes + uploading, HeldLists: lists})
+
+	_, others := s.Blobs.Admitted(nil)
+	for _, id := range lists {
+		// Ignore the error: a job whose data root is a folder has no file list, and so no reservation.
+		if list, err := s.Blobs.FetchList(ctx, id, nil, 0); err == nil {
+			own, _ := s.Blobs.Admitted(list)
+			others -= own
+		}
+	}
+	return bytes > 0 && s.handOver(ctx, &pb.ReplicateRequest{RoomBytes: bytes + max(others, 0), HeldLists: lists})
 }
 
 // shortage is the error of [Store.CheckUploadRoom] if this node itself lacks the space for an upload.
 type shortage struct {
 	error
-	need int64 // need is the number of bytes that must be free.
+	need int64 // need is the number of bytes that must be free, beyond those that are already reserved for uploads.
 }
 
 func (e *shortage) Unwrap() error { return e.error }
 
-// HandOverIfShort takes an error of [Store.CheckUploadRoom]. If this node lacks space that a quorum has, it transfers
-// the leadership and returns ErrHandedOver. Otherwise it returns the error unchanged.
+// HandOverIfShort handles an error returned by [Store.CheckUploadRoom]. If this node lacks space that a quorum has, it
+// transfers the leadership and returns ErrHandedOver. Otherwise it returns the error unchanged.
 //
 // Call it after [Store.AdmitUpload] has returned. A follower takes a second to report that it has no space, and other
 // uploads would have to wait that long for their turn.
 func (s *Store) HandOverIfShort(err error) error {
-	if short, ok := errors.AsType[*shortage](err); ok && s.handOverForSpace(short.need) {
+	// Another request may have caused the transfer meanwhile. The new leader must then decide on this upload too.
+	if short, ok := errors.AsType[*shortage](err); ok && (s.handOverForSpace(short.need) || !s.leads()) {
 		return ErrHandedOver
 	}
 	return err
