@@ -144,8 +144,8 @@ func (c *Client) send(ctx context.Context, p *blobstore.Upload, progress Progres
 	var refusal error
 	for range c.conns {
 		full, err := c.sendToOne(ctx, p, progress, limit)
-		// OutOfRange here means that the coordinator keeps evicting the partly sent files. The space of an upload without
-		// an announcement is reserved only where it was checked, so that reservation is lost if that coordinator fails.
+		// If OutOfRange persists, the coordinator keeps evicting the partly sent files. The space of an upload without an
+		// announcement is reserved only where it was checked, so that reservation is lost if that coordinator fails.
 		if hasCode(err, codes.OutOfRange) {
 			if err := c.checkRoom(ctx, p, limit); err != nil {
 				return err
@@ -167,7 +167,7 @@ func (c *Client) sendToOne(ctx context.Context, p *blobstore.Upload, progress Pr
 	again := 0
 	err = c.retryFor(ctx, limit, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.Send(ctx, conn, progress.of("sending"))
-		// OutOfRange means that a concurrent upload has restarted the same file, so try again.
+		// OutOfRange usually means that a concurrent upload has restarted the same file, so try again.
 		for ; status.Code(err) == codes.OutOfRange && again < maxResends; again++ {
 			worked, err = p.Send(ctx, conn, progress.of("sending"))
 		}

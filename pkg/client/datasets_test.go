@@ -70,13 +70,15 @@ func TestAddDataWithoutRoom(t *testing.T) {
 	}
 }
 
-// A transfer continues after another one has disturbed it, but not for ever.
+// A transfer continues after another one has disturbed it, but not for ever. The client makes one round of attempts,
+// checks the disk space again, and makes a second round.
 func TestSendAgain(t *testing.T) {
-	c, _ := storing(t, 0, maxResends)
+	const attempts = 2 * (1 + maxResends)
+	c, _ := storing(t, 0, attempts-1)
 	if _, err := c.SendData(t.Context(), ".", []string{"datasets_test.go"}, nil); err != nil {
 		t.Error(err)
 	}
-	c, _ = storing(t, 0, maxResends+1)
+	c, _ = storing(t, 0, attempts)
 	var refusal *Error
 	if _, err := c.SendData(t.Context(), ".", []string{"datasets_test.go"}, nil); !errors.As(err, &refusal) || refusal.Code != codes.OutOfRange {
 		t.Errorf("disturbed again and again: %v", err)

@@ -22,8 +22,8 @@ func TestONNXExportNamesThePrompt(t *testing.T) {
 
 func TestTrainingNotes(t *testing.T) {
 	n := &importer.Network{Frozen: strings.Fields("a b c d e f g"), Untied: []importer.Untied{{Tensor: "w", Layers: [2]string{"encode", "decode"}}}}
-	want := `^note: .* a, b, c, d, e and 2 more .*frozen.*lr_factor: 0\n` +
-		`warning: .*encode and decode .*"w".* tied.*copies\n$`
+	want := `^note: .* a, b, c, d, e and 2 more .*frozen.*remove .*lr_factor: 0\n` +
+		`warning: .*encode and decode .*"w".*cannot be tied.*copies\n$`
 	if got := trainingNotes(n); !regexp.MustCompile(want).MatchString(got) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -116,9 +116,9 @@ func TestNewRecordsExtendHistories(t *testing.T) {
 		}
 	}
 	s, err := StreamRecords(spec, root+"/items.csv", train)
-	check(s, err, `new: ec | ec > (what "z" .*not in the training data.*history)`, "9: ad | ad > ", "8: ca | ca > ")
+	check(s, err, `new: ec | ec > (what "z" .*not in the training data.*not used.*history)`, "9: ad | ad > ", "8: ca | ca > ")
 	s, err = StreamRecords(spec, root+"/rated.csv", train)
-	check(s, err, `9: ed | aedc > (what "b" .*user or .*time.*history)`, "bad record in line 6")
+	check(s, err, `9: ed | aedc > (what "b" lacks .*user or .*time.*not used.*history)`, "bad record in line 6")
 
 	type row = map[string]any
 	values, err := NewValues(spec, train)

@@ -111,7 +111,7 @@ func TestRecordWarnings(t *testing.T) {
 		{"series", map[string]any{"format": "series", "target": "x", "window": 2}, "x\n30\n150\n40\n", "x\n900\n50\n60\n", []string{far(2, "900")}},
 		{"category", kind("category"), "x,y\na,1\nb,2\n", "x\na\nC\n", []string{`^3 column "x": category "C" .*not in the training set.*ignores`}},
 		{"tokens", kind("text"), "x,y\ngood film,1\nbad film,2\n", "x\ngood book\nein guter film\n",
-			[]string{`^3 column "x": .*vocabulary.* 2 of 3 tokens.*language.*encoding`}},
+			[]string{`^3 column "x": .*vocabulary lacks 2 of 3 tokens.*language.*encoding`}},
 		{"assumed notation", nil, "x,n,y\n1.5,1,1\n9.5,2,2\n", "x\tn\n2.125\t1\n",
 			[]string{`^2 column "x": "2\.125" .*decimal number.*data\.decimal`}},
 	} {

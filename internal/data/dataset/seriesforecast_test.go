@@ -280,7 +280,7 @@ func TestForecastOfValues(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{`^2024-02-05\[2 1 5 1 0 0 0 0 0 0\]$`, `known column "p" .*2024-02-05.*add rows.*empty targets.* 1 step`,
+	want := []string{`^2024-02-05\[2 1 5 1 0 0 0 0 0 0\]$`, `no value.*known column "p" .*2024-02-05.*add rows.*empty targets.* 1 step`,
 		`calendar.*last row.*date.*column "t"`}
 	if !slices.EqualFunc(want, got, matches) {
 		t.Errorf("got %q, want matches of %q", got, want)
