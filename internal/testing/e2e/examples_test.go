@@ -88,8 +88,8 @@ func oneHashOf(t *testing.T, file string) {
 	for i := range max(3, len(isas)) {
 		isa, workers := isas[i%len(isas)], 3-i%3 // the slowest instruction set has the most workers
 		got := trainFile(t, file, []string{"LOCKSTEP_ISA=" + isa}, append(flagsOf(j), "--workers", fmt.Sprint(workers))...)
-		if got.Steps != exampleSteps {
-			t.Fatalf("%d steps, want %d", got.Steps, exampleSteps)
+		if steps := got.Steps - got.RefitSteps; steps != exampleSteps {
+			t.Fatalf("%d steps before any refit, want %d", steps, exampleSteps)
 		}
 		if want == "" {
 			want = got.WeightsSHA256

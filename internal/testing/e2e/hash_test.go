@@ -36,6 +36,7 @@ var long = fmt.Sprintf("steps=%d", longSteps)
 type trained struct {
 	State         string `json:"state"`
 	Steps         int    `json:"steps"`
+	RefitSteps    int    `json:"refit_steps"`
 	WeightsSHA256 string `json:"weights_sha256"`
 }
 
