@@ -94,6 +94,7 @@ endpoint = f"http://127.0.0.1:{server.server_port}"
 threading.Thread(target=server.serve_forever, daemon=True).start()
 
 # huggingface_hub reads these variables when it is imported.
+os.environ.pop("HF_HUB_ETAG_TIMEOUT", None)  # a value meant for a slow mirror can be too large for its HTTP client
 os.environ.update(HF_ENDPOINT=endpoint, HF_HUB_DISABLE_XET="0", HF_HUB_OFFLINE="0", HF_HUB_DISABLE_TELEMETRY="1")
 import huggingface_hub
 
