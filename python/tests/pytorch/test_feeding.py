@@ -327,7 +327,7 @@ def test_the_fingerprint_covers_records_that_the_first_pass_drops(drop_last: boo
         program.data.preview.stream.compare(rewind=True)
         assert program.ask(400, 40) == want[40:]
 
-    with fed(loader(last), epochs=9) as program, pytest.raises(lockstep.Error, match="different batches.*fresh=True"):
+    with fed(loader(last), epochs=9) as program, pytest.raises(lockstep.Error, match="step [0-9]+ differs.*fresh=True"):
         program.data.preview.stream.fingerprint.open(Path("sums"))
         program.data.preview.stream.compare(rewind=True)
 
