@@ -16,6 +16,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
 const module = "github.com/lockstep-ml/lockstep/"
@@ -32,7 +34,7 @@ type goAPI struct {
 // loadGoAPI reads the compiler's export data, which are usually in the build cache already.
 func loadGoAPI(t *testing.T) goAPI {
 	t.Helper()
-	list := exec.CommandContext(t.Context(), "go", "list", "-export", "-deps", "-f", "{{.ImportPath}}\t{{.Export}}")
+	list := exec.CommandContext(t.Context(), tier.Program(t, "go", "go.dev"), "list", "-export", "-deps", "-f", "{{.ImportPath}}\t{{.Export}}")
 	for _, name := range publicPackages {
 		list.Args = append(list.Args, module+"pkg/"+name)
 	}
@@ -171,7 +173,8 @@ var (
 `
 
 func TestDocumentedGoProgramsCompile(t *testing.T) {
-	list, api := newChecklist(t, 10), loadGoAPI(t)
+	api := loadGoAPI(t)
+	list := newChecklist(t, 10)
 	programs := map[string][]string{}
 	for name, text := range manual(t, ".go") {
 		programs[path.Dir(name)] = append(programs[path.Dir(name)], text)
@@ -215,7 +218,8 @@ var foreignName = regexp.MustCompile(`^(image|time|torch|autograd)\.|^nn\.(Cross
 
 // The manual's sentences name Go declarations, gRPC methods and Python classes, with or without their package or owner.
 func TestDocumentedNamesStay(t *testing.T) {
-	list, api := newChecklist(t, 100), loadGoAPI(t)
+	api := loadGoAPI(t)
+	list := newChecklist(t, 100)
 	today := slices.Concat(rpcNames(), pythonNames(t))
 	for _, pkg := range publicPackages {
 		today = slices.AppendSeq(today, maps.Keys(api.names(t, pkg)))

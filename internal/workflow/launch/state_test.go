@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -97,6 +98,12 @@ func TestOnlyTheSameVariablesRunTheSameScript(t *testing.T) {
 }
 
 func TestReplacementWaitsForItsPredecessor(t *testing.T) {
+	// Only Linux shows whether the holder of a lease is alive. Elsewhere, each check waits for the holder's next heartbeat.
+	var heartbeat time.Duration
+	if runtime.GOOS != "linux" {
+		heartbeat = time.Second
+	}
+
 	synctest.Test(t, func(t *testing.T) {
 		pod := Config{Dir: t.TempDir(), Command: []string{"train"}, Wait: 10 * time.Second, Log: io.Discard}
 		pod.Task = launchenv.Task{Job: "job", Restarts: true}
@@ -114,11 +121,11 @@ func TestReplacementWaitsForItsPredecessor(t *testing.T) {
 		if waited := waitOf(other); waited != 0 {
 			t.Errorf("another Job with the same command has waited for %s", waited)
 		}
-		if waited := waitOf(pod); waited != pod.Wait {
+		if waited := waitOf(pod); waited < pod.Wait || waited > pod.Wait+heartbeat {
 			t.Errorf("the replacement has waited for %s for a predecessor that never ends, want %s", waited, pod.Wait)
 		}
 		time.AfterFunc(pod.Wait/2, func() { _ = predecessor.lease.Close() })
-		if waited := waitOf(pod); waited != pod.Wait/2 {
+		if waited := waitOf(pod); waited < pod.Wait/2 || waited > pod.Wait/2+heartbeat {
 			t.Errorf("the replacement has waited for %s, but its predecessor has ended after %s", waited, pod.Wait/2)
 		}
 	})
