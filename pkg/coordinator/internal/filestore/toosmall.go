@@ -23,18 +23,18 @@ var ErrHandedOver = status.Error(codes.Unavailable, "the leader has too little d
 // roomTimeout is how long a leader that is short of space waits for the other coordinators to report theirs.
 const roomTimeout = 10 * time.Second
 
-// handOver transfers the leadership if a quorum without this node can fulfill the request, and reports whether it did.
-func (s *Store) handOver(ctx context.Context, r *pb.ReplicateRequest) bool {
+// findSuccessor returns a member of a quorum that can fulfill the request without this node. It returns "" if there is
+// no such quorum, or if this node is not the leader.
+func (s *Store) findSuccessor(ctx context.Context, r *pb.ReplicateRequest) string {
 	group := s.conf.Group.Voters()
 	if !s.leads() || len(group) == 1 {
-		return false
+		return ""
 	}
 	quorum, err := s.findQuorum(ctx, group, r)
 	if err != nil || slices.Contains(quorum, s.conf.ID) {
-		return false
+		return ""
 	}
-	s.conf.HandOver(quorum[0])
-	return true
+	return quorum[0]
 }
 
 // handOverForSpace transfers the leadership if a quorum without this node has space for the given number of bytes, and
@@ -45,6 +45,9 @@ func (s *Store) handOver(ctx context.Context, r *pb.ReplicateRequest) bool {
 // full cluster of equal coordinators would change its leader, and the new leader would promise that space a second
 // time. A follower that has reserved it counts it twice, which errs on the safe side by at most this node's capacity.
 func (s *Store) handOverForSpace(bytes int64, lists ...string) bool {
+	if bytes <= 0 {
+		return false
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), roomTimeout)
 	defer cancel()
 
@@ -56,7 +59,18 @@ func (s *Store) handOverForSpace(bytes int64, lists ...string) bool {
 			others -= own
 		}
 	}
-	return bytes > 0 && s.handOver(ctx, &pb.ReplicateRequest{RoomBytes: bytes + max(others, 0), HeldLists: lists})
+	successor := s.findSuccessor(ctx, &pb.ReplicateRequest{RoomBytes: bytes + max(others, 0), HeldLists: lists})
+	if successor == "" {
+		return false
+	}
+
+	// Full followers answer only after a second. If a job has ended meanwhile, this node has gained the same space as
+	// they have, and a change of leader would only interrupt the cluster.
+	if s.checkRoom(ctx, &pb.ReplicateRequest{RoomBytes: bytes, HeldLists: lists}) == nil {
+		return false
+	}
+	s.conf.HandOver(successor)
+	return true
 }
 
 // shortage is the error of [Store.CheckUploadRoom] if this node itself lacks the space for an upload.
@@ -84,7 +98,11 @@ func (s *Store) HandOverIfShort(err error) error {
 // ErrHandedOver if they fit on a quorum, but not on this node.
 func (s *Store) FetchToPrepare(ctx context.Context, root string, timeout time.Duration) error {
 	err := s.Fetch(ctx, root, timeout)
-	if errors.Is(err, blobstore.ErrFull) && s.handOver(ctx, &pb.ReplicateRequest{DataRoot: root}) {
+	if !errors.Is(err, blobstore.ErrFull) {
+		return err
+	}
+	if successor := s.findSuccessor(ctx, &pb.ReplicateRequest{DataRoot: root}); successor != "" {
+		s.conf.HandOver(successor)
 		return ErrHandedOver
 	}
 	return err
