@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -177,6 +179,20 @@ func TestRefusalsDoNotWaitForEachOther(t *testing.T) {
 		users.Wait()
 		if took := time.Since(began); took >= 2*time.Second {
 			t.Errorf("four refusals took %s of simulated time, want less than two of them in turn", took)
+		}
+	})
+}
+
+// Two jobs are too large for the small leader. The first makes it hand over, which must not cost the second its place.
+func TestJobsThatArriveDuringAHandoverFit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newUnevenGroup(t, "c1", smallStore, 2*smallStore)
+		old := g.nodes["c1"].c
+		if err := g.submitFile("c2", 10); err != nil {
+			t.Fatal(err)
+		}
+		if err := old.files.EnsureRoom(&cluster.Submit{ModelBytes: 2 * smallStore}); status.Code(err) != codes.Unavailable {
+			t.Errorf("the former leader answers %v, want an error that makes the client ask the new leader", err)
 		}
 	})
 }

@@ -122,6 +122,11 @@ func (g *group) add(id string, limit int64, votes bool) member {
 	return member{s, g, server.Stop}
 }
 
+// lead makes the member consider itself the leader. Its view of the workers must not be used.
+func (m member) lead() {
+	m.conf.Workers = func() Workers { return struct{ Workers }{} }
+}
+
 func (m member) runFor(d time.Duration) {
 	ctx, cancel := context.WithTimeout(m.g.t.Context(), d)
 	defer cancel()

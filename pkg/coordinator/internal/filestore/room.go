@@ -71,7 +71,7 @@ func (s *Store) reserved(op *cluster.Submit, exceptJob string) (own, promised in
 }
 
 // EnsureRoom checks that this node has disk space for the model of a new job, in addition to the models of all
-// unfinished jobs. If not, it returns blobstore.ErrFull, or ErrHandedOver if a quorum of the others has the space.
+// unfinished jobs. If not, it returns blobstore.ErrFull, or ErrAskAgain if a quorum of the others has the space.
 func (s *Store) EnsureRoom(op *cluster.Submit) error {
 	own, promised := s.reserved(op, "")
 	if own+promised == 0 {
@@ -81,8 +81,9 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 	if short <= 0 {
 		return nil
 	}
-	if s.handOverForSpace(own+promised, op.DataRoot) {
-		return ErrHandedOver
+	// If another request has caused a transfer of the leadership meanwhile, the new leader must decide on this job too.
+	if s.handOverForSpace(own+promised, op.DataRoot) || !s.leads() {
+		return ErrAskAgain
 	}
 	return fmt.Errorf("%w: the model needs %s of disk space. Coordinator %s has %s left, of which %s is reserved for unfinished jobs. %s",
 		blobstore.ErrFull, blobstore.Bytes(own), s.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), s.whatToDelete())
@@ -126,7 +127,7 @@ func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(
 	room := s.Blobs.Room() + admitted + reclaimable - promised
 	if room < need {
 		err := fmt.Errorf("%w: %s, and coordinator %s has %s left. %s", blobstore.ErrFull, what, s.conf.ID, blobstore.Bytes(max(room, 0)), s.whatToDelete())
-		return &shortage{error: err, need: need + promised - admitted}
+		return &shortage{error: err, id: id, need: need + promised - admitted}
 	}
 	err = s.ensureQuorumRoom(ctx, need+promised-admitted-reclaimable)
 	if status.Code(err) == codes.ResourceExhausted {
@@ -348,7 +349,7 @@ func (f *files) missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingR
 		return f.Server.Missing(ctx, r)
 	}
 	if !r.Output && f.s.handOverForSpace(need) {
-		return nil, ErrHandedOver
+		return nil, ErrAskAgain
 	}
 	return nil, status.Errorf(codes.ResourceExhausted, "%s. %s", status.Convert(err).Message(), f.s.whatToDelete())
 }

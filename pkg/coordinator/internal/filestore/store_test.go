@@ -155,6 +155,7 @@ func TestRoomForAModel(t *testing.T) {
 		op.DataRoot = c1.upload(strings.Repeat("x", 4000))
 		preparing, release := c1.HoldShards(t.Context())
 		c1.MakeRoomForShards(preparing, op.DataRoot, nil)()
+		c1.lead()
 		if !errors.Is(c1.EnsureRoom(op), blobstore.ErrFull) {
 			t.Error("a job's own upload counts as room")
 		}

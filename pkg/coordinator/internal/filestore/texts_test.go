@@ -31,6 +31,7 @@ func TestTextsNeedAQuorum(t *testing.T) {
 		if _, err := c1.Propose(t.Context(), largeJob()); err == nil || len(c1.allJobs()) > 0 {
 			t.Fatalf("queued with one copy of two: %v", err)
 		}
+		full.lead()
 		if err := full.EnsureRoom(largeJob()); !errors.Is(err, blobstore.ErrFull) {
 			t.Errorf("room in a full store: %v", err)
 		}

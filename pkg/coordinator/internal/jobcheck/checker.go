@@ -173,8 +173,8 @@ func (c *Checker) MayPrepare() error {
 
 // Refusal converts the reason why a job cannot be queued to a gRPC status.
 func Refusal(err error) error {
-	if errors.Is(err, filestore.ErrHandedOver) {
-		return filestore.ErrHandedOver
+	if errors.Is(err, filestore.ErrAskAgain) {
+		return filestore.ErrAskAgain
 	}
 	if errors.Is(err, blobstore.ErrFull) {
 		return status.Error(codes.ResourceExhausted, err.Error())
