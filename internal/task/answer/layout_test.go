@@ -57,3 +57,17 @@ func TestLargeCellsHaveNoExponent(t *testing.T) {
 		}
 	}
 }
+
+func TestKeptColumnsDoNotHideOtherColumns(t *testing.T) {
+	q := Request{Keep: []string{"firm", "value", "value_kept", "line", "error", "record"}, Place: Line}
+	layout := q.Frame(Layout{Fields: []Field{{Name: "value"}}})
+
+	var got []string
+	for _, f := range Only(Table, layout.Fields) {
+		got = append(got, f.Names()...)
+	}
+	want := []string{"line", "firm", "value_kept_kept", "value_kept", "line_kept", "error_kept", "record", "value", "error"}
+	if !slices.Equal(got, want) {
+		t.Errorf("the table has the columns %q, want %q", got, want)
+	}
+}

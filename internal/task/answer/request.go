@@ -58,13 +58,15 @@ func (q Request) Frame(l Layout) Layout {
 	if q.IDs {
 		before = append(before, Field{Name: q.idColumn(), In: Table, Type: parquetfile.Text, Value: idOf})
 	}
+	failure := Field{Name: "error", In: JSON | Table, Type: parquetfile.Text, Always: true, Value: errorOf}
 	if len(q.Keep) > 0 {
-		before = append(before, Field{In: Table, Columns: slices.Clone(q.Keep), Value: func(r Row) any { return r.Kept }})
+		columns := q.keptColumns(slices.Concat(before, l.Fields, []Field{failure}))
+		before = append(before, Field{In: Table, Columns: columns, Value: func(r Row) any { return r.Kept }})
 	}
 	for i := range before {
 		before[i].Always = true
 	}
-	l.Fields = append(append(before, l.Fields...), Field{Name: "error", In: JSON | Table, Type: parquetfile.Text, Always: true, Value: errorOf})
+	l.Fields = append(append(before, l.Fields...), failure)
 	own := l.Text
 	l.Text = func(r Row) []string {
 		words := append([]string{r.Where()}, r.Kept...)
@@ -74,6 +76,27 @@ func (q Request) Frame(l Layout) Layout {
 		return append(words, own(r)...)
 	}
 	return l
+}
+
+// keptColumns returns the names that the copied input columns get in a table. A name that one of the other fields already
+// uses gets the suffix "_kept". Otherwise a reader that looks up "value" could get an input instead of the prediction.
+func (q Request) keptColumns(others []Field) []string {
+	var taken []string
+	for _, f := range Only(Table, others) {
+		taken = append(taken, f.Names()...)
+	}
+
+	columns := slices.Clone(q.Keep)
+	for i, name := range q.Keep {
+		if !slices.Contains(taken, name) {
+			continue
+		}
+		for slices.Contains(taken, name) || slices.Contains(columns, name) {
+			name += "_kept"
+		}
+		columns[i] = name
+	}
+	return columns
 }
 
 // idColumn returns a name for the id column that does not collide with any copied input column.

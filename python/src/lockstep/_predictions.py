@@ -29,6 +29,8 @@ def frame_of(output: str, records: Any, rows: Mapping[int, int], keep: Sequence[
     rows has the number of the record that begins in each line of their file, and classes those of the model, as from classes_of.
     """
     names, *table = csv.reader(io.StringIO(output, newline=""))
+    # The program adds a suffix to every kept column whose name is taken. A frame lacks some of those columns, such as line.
+    names = [name.removesuffix("_kept") if name not in keep and name.removesuffix("_kept") in keep else name for name in names]
     kept = {name: name for name in keep}  # the column of the records for each kept column of the result
     for name in keep:
         if names[0] in ("line", "record") and names[1:].count(name) > 1:  # the prediction has a column of that name too
