@@ -29,6 +29,7 @@ This page has the text of ~lockstep help COMMAND~ for every command, and at its 
 
 The exit code is 0 after success, %d after a failure, %d if the command line, a job file or a config file is wrong, and %d after Ctrl-C.
 No output may replace an input, except a continued model, and a job file that init completes, or that tune rewrites with --search.
+A model never replaces a table, such as a CSV file.
 Control characters are printed as escapes, except in generated text and in formats for programs, such as JSON, or CSV in a file or pipe.
 `
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/shortname"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
@@ -172,7 +174,8 @@ func LocalCluster(f *pflag.FlagSet, c *localcluster.Config, coordinators, worker
 // Usage marks an error as a mistake in the command line, and adds a hint that points to the command's help. If the user
 // gave an unknown flag that has the name of a job field, the hint suggests --set instead.
 func Usage(cmd *cobra.Command, err error) error {
-	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok && cmd.Flags().Lookup("set") != nil {
+	name, isUnknownFlag := strings.CutPrefix(err.Error(), "unknown flag: --")
+	if isUnknownFlag && cmd.Flags().Lookup("set") != nil {
 		oneLine := pflag.NewFlagSet("", pflag.ContinueOnError)
 		AutoJob(new(jobfile.File), oneLine)
 		if cmd.Name() == "tune" && oneLine.Lookup(name) != nil {
@@ -194,6 +197,17 @@ func Usage(cmd *cobra.Command, err error) error {
 				value = typedValue(cmd, name)
 			}
 			return usererr.Usage(usererr.Hint(err, fmt.Sprintf("%s is a field of the job, so set it with %s", field.Name, remedy.Set(path, value))))
+		}
+	}
+	if isUnknownFlag {
+		var flags []string
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				flags = append(flags, f.Name)
+			}
+		})
+		if meant := suggest.Word(name, flags); meant != "" {
+			err = usererr.Hint(err, "did you mean --"+meant+"?")
 		}
 	}
 	return usererr.Usage(usererr.Hint(err, "`"+cmd.CommandPath()+" --help` explains the command"))
@@ -230,6 +244,11 @@ func settable(field nn.Field) string {
 // expanded a pattern, so the error suggests quoting it.
 func OneFile(cmd *cobra.Command, args []string) error {
 	err := cobra.ExactArgs(1)(cmd, args)
+	if len(args) == 2 && cmd.Flags().Lookup("target") != nil && !cmd.Flags().Changed("target") && filepath.Ext(args[1]) == "" {
+		if _, absent := os.Stat(args[1]); absent != nil {
+			return fmt.Errorf("%w; if %s is the column to predict, write --target %s", err, args[1], remedy.ShellWord(args[1]))
+		}
+	}
 	if len(args) > 1 {
 		return fmt.Errorf("%w; if the data are in several files, give their folder or a quoted pattern, such as 'data/train-*'", err)
 	}

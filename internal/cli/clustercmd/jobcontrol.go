@@ -223,7 +223,7 @@ enough free memory to train the job.`,
 			if path == "" {
 				path = args[0] + ".safetensors"
 			}
-			if err := outfile.Guard(cmd.Context(), outfile.Named("--out", path)); err != nil {
+			if err := outfile.Guard(cmd.Context(), []outfile.Output{{Flag: "--out", Path: path, Model: true}}); err != nil {
 				return err
 			}
 			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {

@@ -53,8 +53,8 @@ func NewExport(r job.Reader) *cobra.Command {
   lockstep export chats.safetensors --gguf chats.gguf --gguf-type q8_0`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return fmt.Errorf("export takes only the model as an argument, so %s needs a flag; use --records for records, "+
-					"--job for a job file, and --onnx, --hf, --gguf or --safetensors for the output that export should write", args[1])
+				return fmt.Errorf("export takes only the model as an argument, so %s is one too many; name the file to write with "+
+					"--onnx, --hf, --gguf or --safetensors, as in --onnx model.onnx. Only --hf reads records, which you give with --records", args[1])
 			}
 			return nil
 		},
@@ -70,7 +70,11 @@ func NewExport(r job.Reader) *cobra.Command {
 				return usererr.Usage(errors.New("--adapter, --base and --records can only be used together with --hf DIR"))
 			}
 			u.path, u.labeled = strings.Join(args, ""), u.records != ""
-			u.outputs = []outfile.Output{{Flag: "--gguf", Path: toGGUF}, {Flag: "--onnx", Path: toONNX}, {Flag: "--safetensors", Path: toSafetensors, Successor: true}}
+			u.outputs = []outfile.Output{
+				{Flag: "--gguf", Path: toGGUF, Model: true},
+				{Flag: "--onnx", Path: toONNX, Model: true},
+				{Flag: "--safetensors", Path: toSafetensors, Model: true, Successor: true},
+			}
 			if toGGUF != "" {
 				if err := exportGGUF(cmd, u, toGGUF, ggufType); err != nil || toONNX+toSafetensors+toFolder == "" {
 					return err

@@ -118,7 +118,13 @@ func NewPredict(r job.Reader) *cobra.Command {
 		Example: `  lockstep predict housing.safetensors new.csv --keep id --out prices.csv
   lockstep predict digits.safetensors --job examples/digits/job.yaml --limit 10 --top 3
   lockstep predict fashion-vae.safetensors --job examples/fashion-vae/job.yaml --out pictures.png`,
-		Args: cobra.MaximumNArgs(2),
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 2 {
+				return fmt.Errorf("predict takes a model and one file of records, so %s is one too many; name the output with --out, "+
+					"and give several files of records as a folder or a quoted pattern", args[2])
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := u.takeArgs(cmd, args); err != nil {
 				return err

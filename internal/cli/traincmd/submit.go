@@ -76,6 +76,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 			typed := pathscope.RedactAll(f.Overrides)
 			spec, request, err := on.ReadToTrain(cmd.Context(), &f)
 			if err == nil {
+				outputs[0].Model = true // Only now can the error say whether the job reads a table of that name.
 				err = outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, spec, request.GetDataRoot()), f.Folder(spec, request.GetDataRoot()))
 			}
 			if err == nil {

@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
@@ -16,6 +18,8 @@ import (
 type Output struct {
 	Flag string // Flag is the command-line flag that sets the path. It is used in error messages.
 	Path string // Path is the file's path, or "" if the command will not write this output.
+	// Model is true if the output is a model or an export of one, which must not replace a table.
+	Model bool
 	// Successor is true if the output is a model that is allowed to overwrite the model file from which it is derived.
 	Successor bool
 }
@@ -58,11 +62,17 @@ func (e existing) is(other os.FileInfo) bool {
 }
 
 // Guard returns a usage error if an output would overwrite another output or one of the command's inputs, including
-// those registered by [WithFlags]. Every command that writes a file calls it before starting its work. Input files are
-// listed only if an output already exists. Devices and pipes are always accepted as outputs.
+// those registered by [WithFlags], or if a model would overwrite a table. Every command that writes a file calls it
+// before starting its work. Input files are listed only if an output already exists. Devices and pipes are always
+// accepted as outputs.
 func Guard(ctx context.Context, outputs []Output, inputs ...Input) error {
 	ofFlags, _ := ctx.Value(flagsKey{}).(Input)
 	for i, o := range outputs {
+		// A flag without its value takes the next flag as that value, which would then be silently ignored.
+		if strings.HasPrefix(o.Path, "--") {
+			return usererr.Usage(fmt.Errorf("%s needs a file name, but is followed by the flag %s; if that is the file's name, write ./%[2]s", o.Flag, o.Path))
+		}
+
 		local := o
 		local.Path = localCopy(o.Path)
 		info, absent := os.Stat(local.Path)
@@ -79,6 +89,9 @@ func Guard(ctx context.Context, outputs []Output, inputs ...Input) error {
 		}
 		if role := anyOf(anyOf(inputs...), ofFlags)(ctx, existing{local, info}); role != "" {
 			return usererr.Usage(fmt.Errorf("%s is an input (%s), which the output would replace; name another file with %s", o.Path, role, o.Flag))
+		}
+		if o.Model && filekind.Is(o.Path, filekind.Delimited|filekind.JSONLines|filekind.Parquet|filekind.Workbook) {
+			return usererr.Usage(fmt.Errorf("%s is a table, which the model would replace; %s names the file that is written, so give it a new name", o.Path, o.Flag))
 		}
 	}
 	return ctx.Err() // If ctx was cancelled, the check may have missed some inputs.

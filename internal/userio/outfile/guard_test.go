@@ -96,3 +96,26 @@ func TestGuardKnowsObjectsByTheirCopies(t *testing.T) {
 		}
 	}
 }
+
+func TestGuardRefusesSlipsInTheOutputsName(t *testing.T) {
+	inFolder(t, map[string]string{"test.csv": "x", "test.xlsx": "x", "old.onnx": "x", "old.json": "x"})
+	for _, c := range []struct {
+		out     Output
+		refused bool
+	}{
+		{Output{Path: "test.csv", Model: true}, true},
+		{Output{Path: "test.xlsx", Model: true, Successor: true}, true},
+		{Output{Path: "--raw", Model: true}, true},
+		{Output{Path: "--json"}, true},
+		{Output{Path: "test.csv"}, false}, // Predictions may replace earlier predictions.
+		{Output{Path: "new.csv", Model: true}, false},
+		{Output{Path: "old.onnx", Model: true}, false},
+		{Output{Path: "old.json", Model: true}, false},
+		{Output{Path: "./--raw", Model: true}, false},
+		{Output{Path: "-"}, false},
+	} {
+		if err := Guard(t.Context(), []Output{c.out}); (err != nil) != c.refused {
+			t.Errorf("%+v: error %v, want a refusal: %t", c.out, err, c.refused)
+		}
+	}
+}
