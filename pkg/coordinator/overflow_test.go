@@ -194,5 +194,13 @@ func TestJobsThatArriveDuringAHandoverFit(t *testing.T) {
 		if err := old.files.EnsureRoom(&cluster.Submit{ModelBytes: 2 * smallStore}); status.Code(err) != codes.Unavailable {
 			t.Errorf("the former leader answers %v, want an error that makes the client ask the new leader", err)
 		}
+
+		if err := g.submitFile("c2", 2*smallStore); err != nil {
+			t.Fatal(err)
+		}
+		jobs := g.nodes[g.leader()].c.fsm.Recent()
+		if err := old.files.FetchToPrepare(g.ctx(), jobs[len(jobs)-1].DataRoot, 0); status.Code(err) != codes.Unavailable {
+			t.Errorf("for files that it cannot hold, the former leader answers %v, want the same error", err)
+		}
 	})
 }
