@@ -29,7 +29,8 @@ def frame_of(output: str, records: Any, rows: Mapping[int, int], keep: Sequence[
     rows has the number of the record that begins in each line of their file, and classes those of the model, as from classes_of.
     """
     names, *table = csv.reader(io.StringIO(output, newline=""))
-    # The program adds a suffix to every kept column whose name is taken. A frame lacks some of those columns, such as line.
+    # The program adds "_kept" to a kept column if its CSV output already has that name. Remove that suffix here, because the
+    # frame leaves out some CSV columns, such as "line". The loop below adds it back where the name is still taken.
     names = [name.removesuffix("_kept") if name not in keep and name.removesuffix("_kept") in keep else name for name in names]
     kept = {name: name for name in keep}  # the column of the records for each kept column of the result
     for name in keep:
