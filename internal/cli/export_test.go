@@ -71,7 +71,7 @@ func TestExportRefuses(t *testing.T) {
 		want string
 	}{
 		"nothing to write":     {[]string{path, "--job", job}, "give --onnx FILE or --safetensors FILE"},
-		"output without flag":  {[]string{path, "x.onnx"}, "x.onnx is one too many"},
+		"output without flag":  {[]string{path, "x.onnx"}, "also got x.onnx"},
 		"records without flag": {[]string{path, "test.csv", "--hf", "out"}, "--records"},
 		"adapter alone":        {[]string{path, "--onnx", "x.onnx", "--adapter"}, "together with --hf DIR"},
 		"not pretrained":       {[]string{path, "--hf", filepath.Join(dir, "hf")}, "not fine-tuned from a pretrained"},

@@ -50,6 +50,7 @@ func TestUsageErrors(t *testing.T) {
 		{"train a.csv b.csv", "quoted pattern"},
 		{"predict m.safetensors a.csv b.csv", "--out"},
 		{"export m.safetensors --onnx --raw", "--onnx needs a file name"},
+		{"export m.safetensors --hf --adapter", "--hf needs a file name"},
 		{"train a.csv --traget y", "did you mean --target?"},
 		{"jobs --jsn", "unknown flag: --jsn"},
 		{"train a.csv --steps 3", "--set steps=3"},

@@ -29,7 +29,7 @@ This page has the text of ~lockstep help COMMAND~ for every command, and at its 
 
 The exit code is 0 after success, %d after a failure, %d if the command line, a job file or a config file is wrong, and %d after Ctrl-C.
 No output may replace an input, except a continued model, and a job file that init completes, or that tune rewrites with --search.
-A model never replaces a table, such as a CSV file.
+lockstep also refuses to write a model, a job file or a backup over an existing file with a table's extension, such as .csv, or a model over a job file.
 Control characters are printed as escapes, except in generated text and in formats for programs, such as JSON, or CSV in a file or pipe.
 `
 

@@ -172,7 +172,8 @@ func LocalCluster(f *pflag.FlagSet, c *localcluster.Config, coordinators, worker
 }
 
 // Usage marks an error as a mistake in the command line, and adds a hint that points to the command's help. If the user
-// gave an unknown flag that has the name of a job field, the hint suggests --set instead.
+// gave an unknown flag that has the name of a job field, the hint suggests --set instead. For any other unknown flag,
+// it also suggests the flag with the closest name.
 func Usage(cmd *cobra.Command, err error) error {
 	name, isUnknownFlag := strings.CutPrefix(err.Error(), "unknown flag: --")
 	if isUnknownFlag && cmd.Flags().Lookup("set") != nil {
@@ -241,7 +242,8 @@ func settable(field nn.Field) string {
 }
 
 // OneFile checks that a command got exactly one job file or data path. Several arguments usually mean that the shell
-// expanded a pattern, so the error suggests quoting it.
+// expanded a pattern, so the error suggests quoting it. A second argument that does not look like a file is more likely
+// a target column without its flag.
 func OneFile(cmd *cobra.Command, args []string) error {
 	err := cobra.ExactArgs(1)(cmd, args)
 	if len(args) == 2 && cmd.Flags().Lookup("target") != nil && !cmd.Flags().Changed("target") && filepath.Ext(args[1]) == "" {

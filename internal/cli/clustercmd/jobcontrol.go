@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/cli/jobview"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
@@ -223,7 +224,7 @@ enough free memory to train the job.`,
 			if path == "" {
 				path = args[0] + ".safetensors"
 			}
-			if err := outfile.Guard(cmd.Context(), []outfile.Output{{Flag: "--out", Path: path, Model: true}}); err != nil {
+			if err := outfile.Guard(cmd.Context(), []outfile.Output{{Flag: "--out", Path: path, Kind: filekind.Model}}); err != nil {
 				return err
 			}
 			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/userio/outfile"
@@ -37,7 +38,7 @@ about the last thousand steps, also of a job that has ended, until they train an
 			if !typed {
 				out = args[0] + ".trace.json"
 			}
-			if err := outfile.Guard(cmd.Context(), outfile.Named("--out", out)); err != nil {
+			if err := outfile.Guard(cmd.Context(), []outfile.Output{{Flag: "--out", Path: out, Kind: filekind.AnyJSON}}); err != nil {
 				return err
 			}
 			if err := outfile.Check(out); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
@@ -69,7 +70,8 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	spec, _, root, err := f.Load(cmd.Context())
 	if err == nil {
 		// The input job file is not protected from being overwritten, because --force may complete it in place.
-		err = outfile.Guard(cmd.Context(), outfile.Named("--out", out), outfile.Job("", spec, root), f.Folder(spec, root))
+		outputs := []outfile.Output{{Flag: "--out", Path: out, Kind: filekind.Job | filekind.JSON}}
+		err = outfile.Guard(cmd.Context(), outputs, outfile.Job("", spec, root), f.Folder(spec, root))
 	}
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
@@ -53,8 +54,8 @@ func NewExport(r job.Reader) *cobra.Command {
   lockstep export chats.safetensors --gguf chats.gguf --gguf-type q8_0`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return fmt.Errorf("export takes only the model as an argument, so %s is one too many; name the file to write with "+
-					"--onnx, --hf, --gguf or --safetensors, as in --onnx model.onnx. Only --hf reads records, which you give with --records", args[1])
+				return fmt.Errorf("export takes only the model as an argument, but also got %s; name the file to write with "+
+					"--onnx, --hf, --gguf or --safetensors, as in --onnx model.onnx. Give a job file with --job, and records for --hf with --records", args[1])
 			}
 			return nil
 		},
@@ -71,9 +72,10 @@ func NewExport(r job.Reader) *cobra.Command {
 			}
 			u.path, u.labeled = strings.Join(args, ""), u.records != ""
 			u.outputs = []outfile.Output{
-				{Flag: "--gguf", Path: toGGUF, Model: true},
-				{Flag: "--onnx", Path: toONNX, Model: true},
-				{Flag: "--safetensors", Path: toSafetensors, Model: true, Successor: true},
+				{Flag: "--hf", Path: toFolder},
+				{Flag: "--gguf", Path: toGGUF, Kind: filekind.Model},
+				{Flag: "--onnx", Path: toONNX, Kind: filekind.Model},
+				{Flag: "--safetensors", Path: toSafetensors, Kind: filekind.Model, Successor: true},
 			}
 			if toGGUF != "" {
 				if err := exportGGUF(cmd, u, toGGUF, ggufType); err != nil || toONNX+toSafetensors+toFolder == "" {

@@ -120,7 +120,7 @@ func NewPredict(r job.Reader) *cobra.Command {
   lockstep predict fashion-vae.safetensors --job examples/fashion-vae/job.yaml --out pictures.png`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 2 {
-				return fmt.Errorf("predict takes a model and one file of records, so %s is one too many; name the output with --out, "+
+				return fmt.Errorf("predict takes a model and one file of records, but also got %s; name the output with --out, "+
 					"and give several files of records as a folder or a quoted pattern", args[2])
 			}
 			return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/cli/datacmd"
 	"github.com/lockstep-ml/lockstep/internal/cli/jobview"
@@ -76,7 +77,8 @@ func NewSubmit(r job.Reader) *cobra.Command {
 			typed := pathscope.RedactAll(f.Overrides)
 			spec, request, err := on.ReadToTrain(cmd.Context(), &f)
 			if err == nil {
-				outputs[0].Model = true // Only now can the error say whether the job reads a table of that name.
+				// Kind is set only now, so that an output which the job reads gets the more precise error about inputs.
+				outputs[0].Kind = filekind.Model
 				err = outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, spec, request.GetDataRoot()), f.Folder(spec, request.GetDataRoot()))
 			}
 			if err == nil {

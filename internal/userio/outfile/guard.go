@@ -18,8 +18,9 @@ import (
 type Output struct {
 	Flag string // Flag is the command-line flag that sets the path. It is used in error messages.
 	Path string // Path is the file's path, or "" if the command will not write this output.
-	// Model is true if the output is a model or an export of one, which must not replace a table.
-	Model bool
+	// Kind is the type of file that is written, such as filekind.Model. If it is set, the output must not replace a table
+	// or a job file of another type, because the user has then almost certainly mistaken the flag for an input.
+	Kind filekind.Class
 	// Successor is true if the output is a model that is allowed to overwrite the model file from which it is derived.
 	Successor bool
 }
@@ -62,13 +63,13 @@ func (e existing) is(other os.FileInfo) bool {
 }
 
 // Guard returns a usage error if an output would overwrite another output or one of the command's inputs, including
-// those registered by [WithFlags], or if a model would overwrite a table. Every command that writes a file calls it
-// before starting its work. Input files are listed only if an output already exists. Devices and pipes are always
-// accepted as outputs.
+// those registered by [WithFlags], or a file that Output.Kind protects. It also refuses a path that looks like a flag.
+// Every command that writes a file calls it before starting its work. Input files are listed only if an output already
+// exists. Devices and pipes are always accepted as outputs.
 func Guard(ctx context.Context, outputs []Output, inputs ...Input) error {
 	ofFlags, _ := ctx.Value(flagsKey{}).(Input)
 	for i, o := range outputs {
-		// A flag without its value takes the next flag as that value, which would then be silently ignored.
+		// In `--onnx --raw`, the flag parser takes --raw as the file name, so that flag would silently have no effect.
 		if strings.HasPrefix(o.Path, "--") {
 			return usererr.Usage(fmt.Errorf("%s needs a file name, but is followed by the flag %s; if that is the file's name, write ./%[2]s", o.Flag, o.Path))
 		}
@@ -90,8 +91,10 @@ func Guard(ctx context.Context, outputs []Output, inputs ...Input) error {
 		if role := anyOf(anyOf(inputs...), ofFlags)(ctx, existing{local, info}); role != "" {
 			return usererr.Usage(fmt.Errorf("%s is an input (%s), which the output would replace; name another file with %s", o.Path, role, o.Flag))
 		}
-		if o.Model && filekind.Is(o.Path, filekind.Delimited|filekind.JSONLines|filekind.Parquet|filekind.Workbook) {
-			return usererr.Usage(fmt.Errorf("%s is a table, which the model would replace; %s names the file that is written, so give it a new name", o.Path, o.Flag))
+		const protected = filekind.Delimited | filekind.Records | filekind.Job
+		if o.Kind != 0 && filekind.Holds(o.Path, protected&^o.Kind) {
+			return usererr.Usage(fmt.Errorf("%s already exists and looks like a table or a job file, but %s names a file to write, "+
+				"which would replace it; choose a new name", o.Path, o.Flag))
 		}
 	}
 	return ctx.Err() // If ctx was cancelled, the check may have missed some inputs.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -98,20 +99,25 @@ func TestGuardKnowsObjectsByTheirCopies(t *testing.T) {
 }
 
 func TestGuardRefusesSlipsInTheOutputsName(t *testing.T) {
-	inFolder(t, map[string]string{"test.csv": "x", "test.xlsx": "x", "old.onnx": "x", "old.json": "x"})
+	inFolder(t, map[string]string{"test.csv": "x", "test.xlsx": "x", "old.onnx": "x", "old.json": "x", "job.yaml": "x", "test.csv.gz": "x"})
 	for _, c := range []struct {
 		out     Output
 		refused bool
 	}{
-		{Output{Path: "test.csv", Model: true}, true},
-		{Output{Path: "test.xlsx", Model: true, Successor: true}, true},
-		{Output{Path: "--raw", Model: true}, true},
+		{Output{Path: "test.csv", Kind: filekind.Model}, true},
+		{Output{Path: "test.xlsx", Kind: filekind.Model, Successor: true}, true},
+		{Output{Path: "test.csv.gz", Kind: filekind.Model}, true},
+		{Output{Path: "--raw", Kind: filekind.Model}, true},
 		{Output{Path: "--json"}, true},
 		{Output{Path: "test.csv"}, false}, // Predictions may replace earlier predictions.
-		{Output{Path: "new.csv", Model: true}, false},
-		{Output{Path: "old.onnx", Model: true}, false},
-		{Output{Path: "old.json", Model: true}, false},
-		{Output{Path: "./--raw", Model: true}, false},
+		{Output{Path: "new.csv", Kind: filekind.Model}, false},
+		{Output{Path: "old.onnx", Kind: filekind.Model}, false},
+		{Output{Path: "old.json", Kind: filekind.Model}, true},
+		{Output{Path: "old.json", Kind: filekind.AnyJSON}, false},
+		{Output{Path: "job.yaml", Kind: filekind.Model}, true},
+		{Output{Path: "job.yaml", Kind: filekind.Job}, false},
+		{Output{Path: "test.csv", Kind: filekind.Job}, true},
+		{Output{Path: "./--raw", Kind: filekind.Model}, false},
 		{Output{Path: "-"}, false},
 	} {
 		if err := Guard(t.Context(), []Output{c.out}); (err != nil) != c.refused {

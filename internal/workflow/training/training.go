@@ -13,6 +13,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/weights"
@@ -103,8 +104,11 @@ func (t *Training) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, erro
 // guard returns an error if the model file or another output would overwrite one of the job's inputs. Before the job
 // has been loaded, spec is nil and only the inputs known so far are checked.
 func (t *Training) guard(ctx context.Context, model string, spec *job.Spec, root string) error {
-	// A table is refused only once the job is known, because the error can then say whether the job reads it.
-	outputs := []outfile.Output{{Flag: cmp.Or(t.OutName, "--out"), Path: model, Model: spec != nil, Successor: true}}
+	outputs := []outfile.Output{{Flag: cmp.Or(t.OutName, "--out"), Path: model, Successor: true}}
+	if spec != nil {
+		// Kind is set only now, so that an output which the job reads gets the more precise error about inputs.
+		outputs[0].Kind = filekind.Model
+	}
 	tls := t.On.Session.Security
 	return outfile.Guard(ctx, append(outputs, t.Others...), outfile.Job(t.File.Path, spec, root), t.File.Folder(spec, root),
 		outfile.Files("a certificate or its key", tls.CA, tls.Cert, tls.Key))

@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
@@ -142,7 +143,7 @@ func (t *Tuning) inputs(root string) []outfile.Input {
 // an input. The best trial's job file may replace the original job file, unless the original has a search section,
 // which would be lost.
 func (t *Tuning) checkOutputs(ctx context.Context, inputs ...outfile.Input) error {
-	outputs := []outfile.Output{{Flag: "--out", Path: t.Out}, {Flag: "--study", Path: t.StudyFile}}
+	outputs := []outfile.Output{{Flag: "--out", Path: t.Out, Kind: filekind.Job | filekind.JSON}, {Flag: "--study", Path: t.StudyFile}}
 	others := outputs
 	if !search.HasSearch(t.job.Text) {
 		others = outputs[1:]
