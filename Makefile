@@ -208,6 +208,13 @@ bench-large: # compare whole jobs of LENGTH=3m with PyTorch, for all or some NET
 	go run ./bench/large chart
 bench-large bench-cores bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 
+.PHONY: bench-server
+bench-server: # pack the benchmarks for a server without Go or a network into dist/lockstep-bench.tar.xz; bench/large/README.md says how to run them
+	rm -rf dist/lockstep-bench
+	CGO_ENABLED=0 GOOS=linux go build -trimpath -ldflags '$(LDFLAGS)' -o dist/lockstep-bench/dist/ ./cmd/lockstep ./bench/large
+	tar cf - LICENSE bench/large/README.md bench/large/*.py bench/large/jobs docs/train examples/intents-small | tar xf - -C dist/lockstep-bench
+	tar cf - -C dist lockstep-bench | xz -2 -T0 > dist/lockstep-bench.tar.xz
+
 .PHONY: bench-cores
 bench-cores: # simulate a step of eight networks on 8 to 64 cores, for the table of bench/results/cluster-scaling.md (Linux)
 	go run ./bench/large cores $(MACHINE)

@@ -29,6 +29,7 @@ type builds struct {
 func compareBuilds(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	var b builds
 	list := flags.String("lockstep", "dist/lockstep", "the programs, separated by commas")
+	addRandomWeightsFlag(flags)
 	flags.IntVar(&b.runs, "runs", 1, "number of alternating runs; the table shows medians")
 	flags.IntVar(&b.threads, "threads", 0, "number of threads; 0 means all cores")
 	length := flags.Duration("length", shortJob, "about the time of each job")

@@ -19,8 +19,11 @@ const (
 	minSteps       = minSteadySteps + 3
 )
 
-// setFloat32 keeps lockstep from choosing another precision.
-const setFloat32 = "precision=float32"
+// These overrides keep lockstep from choosing a precision.
+const (
+	setFloat32 = "precision=float32"
+	setMixed   = "precision=mixed"
+)
 
 // work describes the amount of training in a job. lockstep and PyTorch must both report exactly this amount.
 type work struct {
@@ -59,7 +62,12 @@ func (n network) steadyPlan(length time.Duration) work {
 	if w := n.plan(length); !w.short() {
 		return w
 	}
-	return work{Steps: minSteps, Epochs: 1, Records: minSteps * n.batch, TestRecords: max(2, n.batch/4)}
+	return n.oneEpoch(minSteps)
+}
+
+// oneEpoch sizes a job that only serves to time the given number of steps. Its evaluation is small.
+func (n network) oneEpoch(steps int) work {
+	return work{Steps: steps, Epochs: 1, Records: steps * n.batch, TestRecords: max(2, n.batch/4)}
 }
 
 // short reports whether the job has too few steps for a reliable throughput comparison.
@@ -90,8 +98,8 @@ func (t task) jobArgs(sets ...string) []string {
 	return args
 }
 
-// peerArgs returns the Python arguments that run this job in PyTorch.
+// peerArgs returns the arguments with which peer.py runs this job.
 func (t task) peerArgs(threads int, flags ...string) []string {
-	return append([]string{"bench/large/peer.py", t.name, t.root, t.start.dir,
+	return append([]string{t.name, t.root, t.start.dir,
 		fmt.Sprint("--threads=", threads), fmt.Sprint("--steps=", t.Steps), fmt.Sprint("--batch=", t.batch)}, flags...)
 }

@@ -48,6 +48,7 @@ func measureRoofline(eng *tensor.Engine) (r roofline) {
 // timeLayers writes a table for each network that breaks down a single-threaded step by layer type. It compares each
 // time with its roofline bound.
 func timeLayers(flags *flag.FlagSet) func(context.Context, io.Writer) error {
+	addRandomWeightsFlag(flags)
 	batch := flags.Int("batch", 0, "global batch, if not that of the job")
 	precision := flags.String("precision", "float32", "of the job")
 	return func(ctx context.Context, w io.Writer) error {

@@ -4,11 +4,13 @@
 //
 //	go run ./bench/large train [NETWORK…]     whole jobs against PyTorch: time, throughput and memory
 //	go run ./bench/large time [NETWORK…]      lockstep alone, to compare builds
+//	go run ./bench/large workers [NETWORK…]   steps on several workers, against DistributedDataParallel
+//	go run ./bench/large server [PART…]       everything that matters on a server, without a network
 //	go run ./bench/large cores [NETWORK…]     the simulated speed-up of a step on 8 and 64 cores
 //	go run ./bench/large cpu                  the name of the result files for this CPU
 //	go run ./bench/large chart                the chart of the README, from the recorded results
 //	go run ./bench/large layers [NETWORK…]    the time of a step by layer type, with its roofline bound
-//	go run ./bench/large profile NETWORK      a CPU profile of some steps
+//	go run ./bench/large profile NETWORK…     the time and a CPU profile of some steps
 //	go run ./bench/large int8-memory SIZE…    the peak memory and disk use of LoRA on 1.5b or 7b parameters in int8
 //	go run ./bench/large int8-accuracy        the test loss of LoRA in int8 against float32
 //	go run ./bench/large published [MODEL…]   losses and gradients of published models in mixed precision against float32
@@ -38,6 +40,10 @@ func main() {
 		table.Main("Whole jobs against PyTorch", compareTraining)
 	case "time":
 		table.Main("Training speed of builds", compareBuilds)
+	case "workers":
+		table.Main("Several workers against DistributedDataParallel", compareWorkers)
+	case "server":
+		table.Main("Steps on a server", measureServer)
 	case "cores":
 		table.Main("One worker on many cores, simulated", simulateCores)
 	case "cpu":
@@ -62,7 +68,7 @@ func main() {
 	case "divided":
 		table.Main("Mixed precision on a part of the batch", compareDivided)
 	default:
-		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|cores|cpu|chart|layers|profile|int8-memory|int8-accuracy|published|outliers|divided [FLAGS] [NETWORK…]")
+		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|workers|server|cores|cpu|chart|layers|profile|int8-memory|int8-accuracy|published|outliers|divided [FLAGS] [NETWORK…]")
 		os.Exit(2)
 	}
 }

@@ -2,16 +2,21 @@
 
 It trains, evaluates after each epoch, writes the model as safetensors, and prints a line of JSON
 with the work that it did and the seconds of each step.
+
+Without arguments, it runs one job for each line of its standard input, which lists that job's
+arguments as JSON. Benchmarks that time only steps thus import the libraries once.
 """
 
 import argparse
 import json
 import math
+import sys
 import time
 import zlib
 from pathlib import Path
 from typing import Any
 
+import peer_ranks
 import peer_settings
 import peer_start
 import safetensors.torch
@@ -58,8 +63,9 @@ def digest(texts: list[Tensor]) -> dict[str, int]:
     return {"count": len(ids) // 4, "crc": zlib.crc32(ids)}
 
 
-def train(task: Task, args: argparse.Namespace) -> dict[str, Any]:
-    model = task.model.train()
+def train(task: Task, model: nn.Module, args: argparse.Namespace) -> dict[str, Any]:
+    """Trains the task's model through the given one, which is the same module or its DistributedDataParallel wrapper."""
+    model.train()
     trained = [p for p in model.parameters() if p.requires_grad]
     optimizer = optimizer_of(task)
     schedule = torch.optim.lr_scheduler.LambdaLR(optimizer, lambda step: cosine(step, args.steps)) if task.pretrained else None
@@ -70,7 +76,7 @@ def train(task: Task, args: argparse.Namespace) -> dict[str, Any]:
     first_loss = 0.0
     for order in peer_start.epochs(args.start, task.data.train.records):
         began = time.perf_counter()
-        for x, target in task.data.train.batches(args.batch, order):
+        for x, target in task.data.train.batches(args.batch // args.ranks, order[args.rank :: args.ranks]):
             if not seconds:
                 x = peer_start.first_input(args.start, x)
             with autocast:
@@ -105,7 +111,7 @@ def save(model: nn.Module, path: Path) -> None:
     safetensors.torch.save_file({name: t.detach().contiguous() for name, t in tensors.items()}, path)
 
 
-def main() -> None:
+def run(arguments: list[str]) -> dict[str, Any]:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("network", choices=TASKS)
     parser.add_argument("data", type=Path)
@@ -116,22 +122,29 @@ def main() -> None:
     parser.add_argument("--compile", action="store_true")
     parser.add_argument("--setting", default=peer_settings.DEFAULT, help="one of those that --trial prints")
     parser.add_argument("--trial", action="store_true", help="only print the seconds of a pass in each setting")
-    args = parser.parse_args()
+    peer_ranks.add_arguments(parser)
+    args = parser.parse_args(arguments)
     torch.set_num_threads(args.threads)
     torch.manual_seed(1)
     task = TASKS[args.network](args.data)
     peer_start.load_weights(task, args.start)
     if args.trial:
-        print(json.dumps(peer_settings.trial(task, args.batch)))
-        return
+        return peer_settings.trial(task, args.batch)
     if args.compile:
         for module in task.blocks or [task.model]:
             module.compile()
         task.loss = torch.compile(task.loss)
-    report = train(task, args)
+    with peer_ranks.joined(task.model, args) as model:
+        report = train(task, model, args)
     if args.out:
         save(task.model, args.out)
-    print(json.dumps(report))
+    return report
+
+
+def main() -> None:
+    jobs = [sys.argv[1:]] if len(sys.argv) > 1 else map(json.loads, sys.stdin)
+    for arguments in jobs:
+        print(json.dumps(run(arguments)), flush=True)
 
 
 if __name__ == "__main__":

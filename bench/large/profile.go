@@ -9,51 +9,89 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"runtime/debug"
 	"runtime/pprof"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/lockstep-ml/lockstep/internal/bench"
 )
 
-// profile trains one network in this process, with the CPU profiler on after the first step.
+// profiler trains networks in this process, with the CPU profiler on after the first steps.
+type profiler struct {
+	dir     string        // dir is the folder for the profiles.
+	length  time.Duration // No further step begins after the profiled ones have taken this long.
+	threads int           // threads is 0 for all cores.
+	sets    []string      // sets holds overrides for the job files.
+}
+
+// profileHeading begins the table to which profiler.profile adds a row.
+const profileHeading = "\n| network | threads | median step, ms | CPU time of a step, ms | profile |\n|---|---:|---:|---:|---|\n"
+
+// profile implements the subcommand profile.
 func profile(flags *flag.FlagSet) func(context.Context, io.Writer) error {
-	steps := flags.Int("steps", 1, "number of profiled steps")
-	threads := flags.Int("threads", 1, "number of threads")
+	var p profiler
+	addRandomWeightsFlag(flags)
+	flags.StringVar(&p.dir, "dir", ".", "folder for the profiles")
+	flags.DurationVar(&p.length, "length", 2*time.Second, "about the time of the profiled steps")
+	flags.IntVar(&p.threads, "threads", 1, "number of threads; 0 means all cores")
+	flags.Func("set", "a change to the jobs, such as precision=mixed", appendTo(&p.sets))
 	batch := flags.Int("batch", 0, "global batch, if not that of the job")
-	precision := flags.String("precision", "float32", "of the job")
-	path := flags.String("o", "cpu.prof", "file for the profile")
-	var sets []string
-	flags.Func("set", "a change to the job, such as lanes=4", appendTo(&sets))
-	return func(ctx context.Context, w io.Writer) (err error) {
-		chosen, err := choose(flags.Args())
-		if err != nil || len(chosen) != 1 {
-			return errors.Join(err, errors.New("name one network"))
+	return func(ctx context.Context, w io.Writer) error {
+		chosen, err := choose(flags.Args(), mainGroup)
+		fmt.Fprint(w, profileHeading)
+		for _, n := range chosen {
+			err = errors.Join(err, p.profile(ctx, w, n.withBatch(*batch)))
 		}
-		batched := chosen[0].withBatch(*batch)
-		n, err := newTask(ctx, batched, batched.plan(shortJob))
-		if err != nil {
-			return err
-		}
-		t, err := newTrainer(ctx, n, *threads, append(sets, "precision="+*precision)...)
-		if err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, t.close()) }()
-		file, err := os.Create(*path)
-		if err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, file.Close()) }()
-		if err := errors.Join(t.train(1, call), pprof.StartCPUProfile(file)); err != nil {
-			return err
-		}
-		defer pprof.StopCPUProfile()
-		began := cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID)
-		err = t.train(*steps, call)
-		each := (cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID) - began) / time.Duration(*steps)
-		var usage unix.Rusage
-		err = errors.Join(err, unix.Getrusage(unix.RUSAGE_SELF, &usage))
-		fmt.Fprintf(w, "%s: %v of CPU time per step, peak %d MB\n", n.title, each.Round(10*time.Microsecond), usage.Maxrss*1024/1e6)
 		return err
 	}
+}
+
+// profile writes the profile of one network into a file, and its step time into a table row.
+func (p profiler) profile(ctx context.Context, w io.Writer, n network) (err error) {
+	const warmUp = 2
+	job, err := newTask(ctx, n, n.oneEpoch(4)) // The trainer repeats that epoch for as long as the profile lasts.
+	if err != nil {
+		return err
+	}
+	defer debug.FreeOSMemory()
+	t, err := newTrainer(ctx, job, p.threads, append([]string{"steps=10000"}, p.sets...)...)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, t.close()) }()
+
+	name := fmt.Sprintf("%s-%d.prof", n.name, t.engine.Threads())
+	if err := errors.Join(t.train(warmUp, call), os.MkdirAll(p.dir, 0o755)); err != nil {
+		return err
+	}
+	file, err := os.Create(filepath.Join(p.dir, name))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	if err := pprof.StartCPUProfile(file); err != nil {
+		return err
+	}
+	defer pprof.StopCPUProfile()
+
+	var steps []float64
+	cpu := cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID)
+	for end := time.Now().Add(p.length); len(steps) == 0 || time.Now().Before(end); {
+		// A real worker reads its batches in the background, so a step begins when its batch has been read.
+		var began time.Time
+		err := t.train(1, func(read func()) {
+			read()
+			began = time.Now()
+		})
+		if err != nil {
+			return err
+		}
+		steps = append(steps, time.Since(began).Seconds())
+	}
+	cpu = (cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID) - cpu) / time.Duration(len(steps))
+	_, err = fmt.Fprintf(w, "| %s | %d | %s | %s | %s |\n", n.title, t.engine.Threads(), digits(1e3*bench.Median(steps)), digits(1e3*cpu.Seconds()), name)
+	return err
 }

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,23 +22,16 @@ import (
 // setup holds the settings that all comparisons with PyTorch share.
 type setup struct {
 	lockstep, python string
-	pairs            int
 	threads          int // threads applies to both lockstep and PyTorch. 0 means all cores.
+	// env holds further environment variables for lockstep.
+	env []string
 }
 
 func newSetup(flags *flag.FlagSet) *setup {
 	var s setup
 	flags.StringVar(&s.lockstep, "lockstep", "dist/lockstep", "the program; earlier builds to compare it with may precede it, as in OLD,NEW")
 	flags.StringVar(&s.python, "python", "python3", "a Python interpreter with torch, torchvision, transformers and peft")
-	flags.IntVar(&s.pairs, "pairs", 3, "number of alternating runs; the table shows medians")
 	return &s
-}
-
-func (s *setup) begin(ctx context.Context, w io.Writer) error {
-	if s.pairs < 1 {
-		return errors.New("-pairs must be at least 1")
-	}
-	return describePeer(ctx, w, s.python)
 }
 
 func (s *setup) peerThreads() int { return cmp.Or(s.threads, runtime.NumCPU()) }
@@ -106,6 +98,7 @@ func (s *setup) runLockstep(ctx context.Context, t task, sets ...string) (run, e
 	}
 	cmd := exec.CommandContext(ctx, s.lockstep, args...)
 	cmd.Env = append(cmd.Environ(), "HF_HUB_OFFLINE=1", "LOCKSTEP_DATA_CACHE="+filepath.Join(dir, "data"))
+	cmd.Env = append(cmd.Env, s.env...)
 	result := struct {
 		work
 		Loss    float64
@@ -117,8 +110,7 @@ func (s *setup) runLockstep(ctx context.Context, t task, sets ...string) (run, e
 		return r, err
 	}
 	r.Loss, r.Repeats = result.Loss, result.Repeats
-	err = r.readTrace(trace, t)
-	return r, errors.Join(err, t.check("lockstep train", result.work), r.findModel(model, t.Trained))
+	return r, errors.Join(r.readTrace(trace, t), t.check("lockstep train", result.work), r.findModel(model, t.Trained))
 }
 
 // peerReport is the output of peer.py.
@@ -139,8 +131,8 @@ func (s *setup) runPeer(ctx context.Context, t task, flags ...string) (run, erro
 	}
 	defer os.RemoveAll(dir)
 	model := filepath.Join(dir, "model.safetensors")
-	cmd := exec.CommandContext(ctx, s.python, append(t.peerArgs(s.peerThreads(), flags...), "--out", model)...)
-	cmd.Env = append(peerEnviron(cmd), "HF_HUB_OFFLINE=1", "TORCHINDUCTOR_CACHE_DIR="+dir)
+	cmd := peerCommand(ctx, []string{s.python}, append(t.peerArgs(s.peerThreads(), flags...), "--out", model)...)
+	cmd.Env = append(cmd.Env, "TORCHINDUCTOR_CACHE_DIR="+dir)
 	// torch.compile starts compilers. If the job is canceled, end them too, so that they do not disturb the next run.
 	cmd.SysProcAttr = &unix.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return unix.Kill(-cmd.Process.Pid, unix.SIGKILL) }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"slices"
 )
 
@@ -43,8 +42,7 @@ type trial map[setting]float64
 
 // runTrial times each PyTorch setting on a few batches of the task. The trial does not count toward any reported time.
 func (s *setup) runTrial(ctx context.Context, t task, threads int) (seconds trial, err error) {
-	cmd := exec.CommandContext(ctx, s.python, t.peerArgs(threads, "--trial")...)
-	cmd.Env = append(peerEnviron(cmd), "HF_HUB_OFFLINE=1")
+	cmd := peerCommand(ctx, []string{s.python}, t.peerArgs(threads, "--trial")...)
 	if _, err := measure(cmd, &seconds); err != nil {
 		return nil, err
 	}

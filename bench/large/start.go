@@ -36,23 +36,35 @@ type tokens struct {
 
 // newStart writes the initial state of a job into dir. It also runs the first step in this process, to get its loss.
 func newStart(ctx context.Context, t task, dir string) (s start, err error) {
+	s.dir = dir
+	err = writeStart(ctx, t, dir, func(trainer *trainer) (err error) {
+		if err := trainer.train(1, call); err != nil {
+			return err
+		}
+		s.loss = trainer.loss
+
+		switch {
+		case t.data.name == photoSource().name:
+			err = writeFile(filepath.Join(dir, "pixels.float32"), trainer.writePixels)
+		case t.data.isText():
+			s.tokens, err = trainer.readTokens(t.Steps)
+		}
+		return err
+	})
+	return s, err
+}
+
+// writeStart writes a job's initial weights and the order of its records into dir. It then passes the job's trainer to
+// the callback.
+func writeStart(ctx context.Context, t task, dir string, then func(*trainer) error) (err error) {
 	defer debug.FreeOSMemory()
 	trainer, err := newTrainer(ctx, t, 0, setFloat32)
 	if err != nil {
-		return s, err
+		return err
 	}
-	defer func() { err = errors.Join(err, trainer.close()) }()
-	err = errors.Join(writeFile(filepath.Join(dir, "weights.safetensors"), trainer.writeWeights),
+	return errors.Join(writeFile(filepath.Join(dir, "weights.safetensors"), trainer.writeWeights),
 		writeFile(filepath.Join(dir, "order.int32"), func(w *bufio.Writer) error { return trainer.writeOrder(w, t.Steps) }),
-		trainer.train(1, call))
-	if err == nil && t.data.name == photoSource().name {
-		err = writeFile(filepath.Join(dir, "pixels.float32"), trainer.writePixels)
-	}
-	s = start{dir: dir, loss: trainer.loss}
-	if err == nil && t.data.isText() {
-		s.tokens, err = trainer.readTokens(t.Steps)
-	}
-	return s, err
+		then(trainer), trainer.close())
 }
 
 func writeFile(path string, write func(*bufio.Writer) error) error {

@@ -5,7 +5,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"math"
+	"maps"
 	"os"
 	"slices"
 
@@ -36,23 +36,29 @@ type span struct {
 // readTrace reads lockstep's trace file. It sets the run's throughput, the range of steps that was timed, and the
 // median times of a step and of its optimizer update.
 func (r *run) readTrace(path string, t task) error {
-	text, err := os.ReadFile(path)
+	spans, err := readSpans(path)
 	if err != nil {
 		return err
 	}
-	var trace struct{ TraceEvents []span }
-	if err := json.Unmarshal(text, &trace); err != nil {
-		return err
-	}
 
-	seconds, w := steadySteps(trace.TraceEvents, window{t.warmUp() + 1, t.Steps})
+	seconds, w := steadySteps(spans, window{t.warmUp() + 1, t.Steps})
 	if seconds <= 0 {
 		return fmt.Errorf("the trace of %s lacks steps %d to %d, or the last evaluation", t.name, w.first, w.last)
 	}
 	r.Rate, r.timed = float64(w.steps()*t.batch)/seconds, w
-	r.step = medianSeconds(trace.TraceEvents, w, "forward", "backward", "update")
-	r.update = medianSeconds(trace.TraceEvents, w, "update")
+	r.step = medianSeconds(spans, w, "forward", "backward", "update")
+	r.update = medianSeconds(spans, w, "update")
 	return nil
+}
+
+func readSpans(path string) ([]span, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	var trace struct{ TraceEvents []span }
+	err = json.Unmarshal(text, &trace)
+	return trace.TraceEvents, err
 }
 
 // medianSeconds returns the median time per step that the first worker spends in the given phases, over the steps in w.
@@ -67,29 +73,35 @@ func medianSeconds(spans []span, w window, phases ...string) float64 {
 	return bench.Median(seconds)
 }
 
+// stepStarts returns the time at which the first worker began each step, in microseconds.
+func stepStarts(spans []span) map[int]float64 {
+	starts := map[int]float64{}
+	for _, s := range spans {
+		if _, started := starts[s.Args.Step]; !started && s.Pid == 1 && s.Tid == 1 && (s.Name == "data" || s.Name == "forward") {
+			starts[s.Args.Step] = s.Ts
+		}
+	}
+	return starts
+}
+
 // steadySteps returns the time that the first worker took for the steps in w. The time includes repeated steps and
 // checkpoints, but not evaluations.
 //
 // It also returns the range of steps that it actually timed. That range excludes old steps that have been dropped from
 // the trace. With several workers, it also excludes the last step, which they always recompute for verification.
 func steadySteps(spans []span, w window) (seconds float64, timed window) {
-	starts, oldest, several := map[int]float64{}, math.MaxInt, false
+	starts, several := stepStarts(spans), false
 	var evaluations []span
 	for _, s := range spans {
 		several = several || s.Pid > 1
-		if s.Pid != 1 || s.Tid != 1 {
-			continue
-		}
-		if _, started := starts[s.Args.Step]; !started && (s.Name == "data" || s.Name == "forward") {
-			starts[s.Args.Step], oldest = s.Ts, min(oldest, s.Args.Step)
-		}
-		if s.Name == "evaluation" {
+		if s.Pid == 1 && s.Tid == 1 && s.Name == "evaluation" {
 			evaluations = append(evaluations, s)
 		}
 	}
 	if len(starts) == 0 || len(evaluations) == 0 {
 		return 0, w
 	}
+	oldest := slices.Min(slices.Collect(maps.Keys(starts)))
 	w.first = max(w.first, oldest+1) // The oldest step in the trace may be incomplete.
 	end := evaluations[len(evaluations)-1].Ts
 	if several && w.last > w.first {

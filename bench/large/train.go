@@ -45,7 +45,7 @@ func isPeer(name string) bool { return !strings.HasPrefix(name, ours) }
 type comparison struct {
 	*setup
 	length, compileLimit                time.Duration
-	batch                               int
+	pairs, batch                        int
 	compile, avx2, onlyDefault, noTrial bool
 	file, trials                        string
 	otherBuilds                         []string // otherBuilds holds the paths of further builds of lockstep.
@@ -54,6 +54,8 @@ type comparison struct {
 // compareTraining compares whole jobs with PyTorch.
 func compareTraining(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	c := comparison{setup: newSetup(flags)}
+	addRandomWeightsFlag(flags)
+	flags.IntVar(&c.pairs, "pairs", 3, "number of alternating runs; the table shows medians")
 	flags.IntVar(&c.threads, "threads", 0, "number of threads of both programs; 0 means all cores")
 	flags.DurationVar(&c.length, "length", 3*time.Minute, "about the time of PyTorch for each job on two cores; a job has at least 13 steps")
 	flags.IntVar(&c.batch, "batch", 0, "global batch, if not that of the job; -batch 2 -length 0 tests the benchmark itself")
@@ -73,6 +75,9 @@ func (c comparison) run(ctx context.Context, w io.Writer, names []string) error 
 	if err != nil {
 		return err
 	}
+	if c.pairs < 1 {
+		return errors.New("-pairs must be at least 1")
+	}
 	programs := strings.Split(c.lockstep, ",")
 	c.otherBuilds, c.lockstep = programs[:len(programs)-1], programs[len(programs)-1]
 
@@ -88,7 +93,7 @@ func (c comparison) run(ctx context.Context, w io.Writer, names []string) error 
 	if c.trials != "" && len(tried) == 0 {
 		return fmt.Errorf("%s is missing or has no measurements; set -trials to a file that -results has written", c.trials)
 	}
-	if err := c.begin(ctx, w); err != nil {
+	if err := describePeer(ctx, w, c.python); err != nil {
 		return err
 	}
 	if c.avx2 {
@@ -151,7 +156,7 @@ func (c comparison) conditions(names []string) conditions {
 // the second is PyTorch in its fastest eager setting.
 func (c comparison) sides(t task, trial trial) []side {
 	inFloat32, overall := trial.fastest()
-	byDefault, other := side{name: ours, args: []string{setFloat32}}, side{name: mixed, args: []string{"precision=mixed"}}
+	byDefault, other := side{name: ours, args: []string{setFloat32}}, side{name: mixed, args: []string{setMixed}}
 	if t.mixedByDefault {
 		byDefault, other = side{name: mixed}, byDefault
 	}

@@ -1,13 +1,13 @@
-// Package randommodel writes language models with random weights, in the Hugging Face folder layout. [Llama] writes a
-// model of any size, for tests and memory measurements. [Families] lists tiny models that imitate the peculiarities of
-// published models.
+// Package randommodel writes models with random weights, in the Hugging Face folder layout. [Llama] writes a language
+// model of any size, for tests and memory measurements. [Families] lists tiny language models that imitate the
+// peculiarities of published ones. [PublishedModels] lists full-size stand-ins, for benchmarks without a network.
 package randommodel
 
 import (
 	"bufio"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -38,49 +38,59 @@ func Text(tokens int) string {
 
 // Write writes the configuration, a tokenizer for Text, and the weights into a folder.
 func (l Llama) Write(dir string) error {
+	var numbered []string
+	for id := 4; id < words; id++ {
+		numbered = append(numbered, fmt.Sprint("w", id))
+	}
+
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	files := map[string]object{"tokenizer.json": tokenizer(numbered), "tokenizer_config.json": {"eos_token": "[SEP]"}, "config.json": l.config()}
+	for name, fields := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(jsonOf(fields)), 0o644); err != nil {
+			return err
+		}
+	}
+	return writeWeights(dir, l.tensors())
+}
+
+func (l Llama) config() object {
 	family := "llama"
 	if l.Qwen2 {
 		family = "qwen2"
 	}
-	files := map[string]map[string]any{"tokenizer.json": tokenizer(), "tokenizer_config.json": {"eos_token": "[SEP]"},
-		"config.json": {"model_type": family, "architectures": []string{strings.ToUpper(family[:1]) + family[1:] + "ForCausalLM"},
-			"vocab_size": l.Vocabulary, "hidden_size": l.Width, "intermediate_size": l.Inner, "num_hidden_layers": l.Layers,
-			"num_attention_heads": l.Heads, "num_key_value_heads": l.KVHeads, "tie_word_embeddings": l.Tied, "dtype": "bfloat16"}}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	for name, fields := range files {
-		text, err := json.Marshal(fields)
-		if err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), text, 0o644)); err != nil {
-			return err
-		}
-	}
+	return object{"model_type": family, "architectures": []string{strings.ToUpper(family[:1]) + family[1:] + "ForCausalLM"},
+		"vocab_size": l.Vocabulary, "hidden_size": l.Width, "intermediate_size": l.Inner, "num_hidden_layers": l.Layers,
+		"num_attention_heads": l.Heads, "num_key_value_heads": l.KVHeads, "tie_word_embeddings": l.Tied, "dtype": "bfloat16"}
+}
+
+func writeWeights(dir string, tensors []safetensors.Tensor) error {
 	file, err := os.Create(filepath.Join(dir, "model.safetensors"))
 	if err != nil {
 		return err
 	}
 	w := bufio.NewWriter(file)
-	return errors.Join(safetensors.Write(w, l.tensors(), nil), w.Flush(), file.Close())
+	return errors.Join(safetensors.Write(w, tensors, nil), w.Flush(), file.Close())
 }
 
-func tokenizer() map[string]any {
+// tokenizer returns the contents of a tokenizer.json with four special tokens, followed by the given words.
+func tokenizer(words []string) object {
 	vocabulary, added := map[string]int{}, []any{}
 	for id, token := range []string{"[PAD]", "[UNK]", "[CLS]", "[SEP]"} {
-		vocabulary[token], added = id, append(added, map[string]any{"id": id, "content": token, "special": true})
+		vocabulary[token] = id
+		added = append(added, object{"id": id, "content": token, "special": true, "single_word": false, "lstrip": false, "rstrip": false, "normalized": false})
 	}
-	for id := len(added); id < words; id++ {
-		vocabulary[fmt.Sprint("w", id)] = id
+	for _, word := range words {
+		vocabulary[word] = len(vocabulary)
 	}
-	return map[string]any{"added_tokens": added, "pre_tokenizer": map[string]any{"type": "BertPreTokenizer"},
-		"model": map[string]any{"type": "WordPiece", "unk_token": "[UNK]", "continuing_subword_prefix": "##", "max_input_chars_per_word": 100, "vocab": vocabulary}}
+	return object{"added_tokens": added, "pre_tokenizer": object{"type": "BertPreTokenizer"},
+		"model": object{"type": "WordPiece", "unk_token": "[UNK]", "continuing_subword_prefix": "##", "max_input_chars_per_word": 100, "vocab": vocabulary}}
 }
 
 func (l Llama) tensors() (all []safetensors.Tensor) {
 	add := func(name string, shape ...int) {
-		r := random{seed: uint64(len(all)), size: shape[0], norm: strings.HasSuffix(name, "norm.weight")}
-		if len(shape) > 1 {
-			r.size *= shape[1]
-		}
+		r := newRandom(len(all), shape, strings.HasSuffix(name, "norm.weight"), false)
 		all = append(all, safetensors.Tensor{Name: name, Shape: shape, BF16: []uint16{}, Stream: r})
 	}
 	add("model.embed_tokens.weight", l.Vocabulary, l.Width)
@@ -107,18 +117,28 @@ func (l Llama) tensors() (all []safetensors.Tensor) {
 	return all
 }
 
-// random streams the random bfloat16 weights of one tensor. Normalization weights lie between 1 and 2. Other weights
-// have either sign, and a magnitude between 1/128 and 1/32.
+// random streams the random weights of one tensor. Normalization weights lie between 1 and 2. Other weights have either
+// sign, and a magnitude between 1/128 and 1/32.
 type random struct {
 	seed uint64
 	size int
 	norm bool
+	wide bool // wide means that the tensor is stored as float32 instead of bfloat16.
+}
+
+func newRandom(seed int, shape []int, norm, wide bool) random {
+	r := random{seed: uint64(seed), size: 1, norm: norm, wide: wide}
+	for _, n := range shape {
+		r.size *= n
+	}
+	return r
 }
 
 func (r random) Checksum() uint32 { return uint32(r.seed) }
 
 func (r random) Pieces(n int, each func([]float32, []uint16) error) error {
 	source, piece := rand.NewPCG(1, r.seed), make([]uint16, n)
+	var widened []float32
 	for left := r.size; left > 0; left -= n {
 		piece = piece[:min(left, n)]
 		for i := range piece {
@@ -127,7 +147,15 @@ func (r random) Pieces(n int, each func([]float32, []uint16) error) error {
 				piece[i] = piece[i]&0x7f | 0x3f80
 			}
 		}
-		if err := each(nil, piece); err != nil {
+
+		narrow := piece
+		if r.wide {
+			widened, narrow = widened[:0], nil
+			for _, upper := range piece {
+				widened = append(widened, math.Float32frombits(uint32(upper)<<16))
+			}
+		}
+		if err := each(widened, narrow); err != nil {
 			return err
 		}
 	}
