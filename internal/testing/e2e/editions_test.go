@@ -18,7 +18,7 @@ import (
 // and from 0.7 on with the same file.
 func TestTrainingsOfEarlierReleasesContinue(t *testing.T) {
 	tier.From(t, tier.CI)
-	for commit, sameFile := range map[string]bool{"3f1003a": false, "a4b5eab": false, "1c41e24": true, "adcd27d": true, "c14f758": true, "14712e2": true} {
+	for commit, sameFile := range map[string]bool{"3f1003a": false, "a4b5eab": false, "1c41e24": true, "adcd27d": true, "c14f758": true, "14712e2": true, "7d40e9a": true} {
 		s := unpackInterrupted(t, commit)
 		for _, dir := range glob(t, s.path("interrupted/*")) {
 			t.Run(commit+"/"+filepath.Base(dir), func(t *testing.T) {

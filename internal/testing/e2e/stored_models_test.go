@@ -89,7 +89,7 @@ func TestJobsKeepTheWeightsOfTheLastRelease(t *testing.T) {
 
 func TestReleasedDeltasDownloadWhole(t *testing.T) {
 	tier.From(t, tier.CI)
-	for _, commit := range []string{"609a4b5", "a4b5eab", "798c5c7", "1c41e24", "adcd27d", "c14f758", "14712e2"} {
+	for _, commit := range []string{"609a4b5", "a4b5eab", "798c5c7", "1c41e24", "adcd27d", "c14f758", "14712e2", "7d40e9a"} {
 		s := stored{unpackModels(t, commit).path("frozen")}
 		t.Run(commit, s.delta)
 	}

@@ -30,7 +30,7 @@ type stored struct {
 }
 
 // newestRelease is the commit whose data the tier ci checks in full. Of earlier ones it takes a sample.
-const newestRelease = "14712e2"
+const newestRelease = "7d40e9a"
 
 // inTier leaves the snapshots and backups of earlier releases to the last tier. Their logs have the same jobs.
 func inTier(commit string, sources map[string]string) map[string]string {

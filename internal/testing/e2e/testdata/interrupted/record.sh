@@ -9,6 +9,7 @@
 #   record.sh PROGRAM adcd27d texts.yaml cells.yaml 'marked.jsonl --model gpt2' 'sales.csv --target sales --time day --by shop --horizon 3'
 #   record.sh PROGRAM c14f758 grown.yaml compact.yaml scans.yaml local.yaml 'spectra.csv --target y'
 #   record.sh PROGRAM 14712e2 prefix.yaml cells.yaml 'chats.jsonl --model gpt2' 'words.csv --target kind --model bert' 'flats.csv --target rent'
+#   record.sh PROGRAM 7d40e9a thresholds.yaml unseen.yaml regression.yaml 'chats.jsonl --model gpt2' 'flats.csv --target rent'
 set -eum
 program=$(realpath "$1") commit=$2 here=$(realpath "$(dirname "$0")") work=$(mktemp -d)
 shift 2

@@ -51,6 +51,8 @@ eighth() { seventh && [ "$commit" != 798c5c7 ]; }
 ninth() { eighth && [ "$commit" != 1c41e24 ]; }
 # The first nine store a job only once it is queued.
 tenth() { ninth && [ "$commit" != adcd27d ]; }
+# The first eleven feed a job without --pipe.
+twelfth() { tenth && [[ ! $commit =~ c14f758|14712e2 ]]; }
 
 awk 'BEGIN { print "area,city,age,rent"; split("Bern Basel Chur", city)
 	for (i = 0; i < 120; i++) { a = 20 + i*37%100; c = 1 + i%3; age = i*13%60
@@ -100,7 +102,7 @@ if third; then
 	awk 'BEGIN { print "day,shop,sales"; for (i = 0; i < 168; i++) { d = int(i/2)
 		printf "2025-%02d-%02d,%s,%d\n", 1 + (d >= 31) + (d >= 59), 1 + d - 31*(d >= 31) - 28*(d >= 59), i%2 ? "north" : "south", 50 + 20*(i%2) + 5*(d%7) + i*7%5 } }' >data/sales.csv
 	alone sales 168 data/sales.csv --target sales --time day --by shop --horizon 3
-	released internal/models/pretrained/testdata/bert/{config.json,model.safetensors} | tar -x -C data/bert --strip-components 4
+	released internal/models/pretrained/testdata/bert/{config.json,model.safetensors} | tar -x -C data/bert --strip-components 5
 	jq -n '{normalizer: {type: "Lowercase"}, pre_tokenizer: {type: "BertPreTokenizer"}, added_tokens: [{id: 0, content: "[PAD]", special: true}],
 		post_processor: {type: "BertProcessing", cls: ["[CLS]", 2], sep: ["[SEP]", 3]},
 		model: {type: "WordPiece", unk_token: "[UNK]", continuing_subword_prefix: "##", max_input_chars_per_word: 100,
@@ -268,16 +270,17 @@ batch() {
 # feed STEPS ARGUMENTS… runs a command as lockstep.torch does, and returns when the job has taken these steps.
 # The command reads from descriptor 3 and writes to fed/out.
 feed() {
-	local step file
+	local step file pipe=()
+	! twelfth || pipe=(--pipe)
 	: >fed/out
-	exec 3> >(cd fed && exec "$lockstep" "${@:2}" --attached --out model.safetensors "$work/fed/job.yaml" >out)
+	exec 3> >(cd fed && exec "$lockstep" "${pipe[@]}" "${@:2}" --attached --out model.safetensors "$work/fed/job.yaml" >out)
 	client=$!
 	for ((step = 0; step < $1; step++)); do
 		until jq -se "any(.feed.until > $step)" fed/out >/dev/null; do kill -0 $client; sleep 0.05; done
 		file=fed/$((step % 3)).safetensors
 		echo "batch $step $(wc -c <$file)" | cat - $file >&3
 	done
-	until jq -se "any(.progress.step >= $1 or .weights_sha256)" fed/out >/dev/null; do sleep 0.05; done
+	until jq -se "any(.progress.step >= $1 or (.result // .).weights_sha256)" fed/out >/dev/null; do sleep 0.05; done
 }
 
 if eighth; then
@@ -287,8 +290,9 @@ if eighth; then
 		'model: [{dense: 4}, {dropout: 0.1}, {dense: 3}]' 'loss: cross_entropy' 'optimizer: {adam: {lr: 0.01}}' 'epochs: 3' 'global_batch: 6' 'lanes: 2' \
 		'checkpoint: {every: 10}' >fed/job.yaml
 	feed 30 train --workers 1 --threads 1 --runs none
+	! twelfth || echo loaded >&3
 	wait $client
-	tail -n 1 fed/out | jq '{weights_sha256, batches_sha256}' >want/fed.json
+	jq '.result // . | select(.weights_sha256) | {weights_sha256, batches_sha256}' fed/out >want/fed.json
 
 	feed 15 train --workers 1 --threads 1 --runs none --checkpoint-dir checkpoints
 	exec 3>&-

@@ -14,7 +14,7 @@
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
 root=$(git -C "$here" rev-parse --show-toplevel) address=127.0.0.1:$((${PORT:-7400} + 1))
-case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; a4b5eab) release=6 ;; 798c5c7) release=7 ;; 1c41e24) release=8 ;; adcd27d) release=9 ;; c14f758) release=10 ;; *) release=11 ;; esac
+case $commit in c049d14) release=1 ;; d163333) release=2 ;; 0ec33f1) release=3 ;; 3f1003a) release=4 ;; 609a4b5) release=5 ;; a4b5eab) release=6 ;; 798c5c7) release=7 ;; 1c41e24) release=8 ;; adcd27d) release=9 ;; c14f758) release=10 ;; 14712e2) release=11 ;; *) release=12 ;; esac
 
 work=$(mktemp -d)
 trap 'jobs -pr | xargs -r kill; rm -rf "$work"' EXIT
@@ -385,6 +385,26 @@ if ((release > 10)); then
 	grep -q shared_prefix prefix.safetensors
 	record prefix-eval.json eval prefix.safetensors --records prompts.jsonl --json
 	record prefix.json generate prefix.safetensors --prompt ab --length 6 --seed 1 --json
+fi
+
+if ((release > 11)); then
+	train thresholds 'data: {train: parcels.csv, target: [late, lost]}' 'model: auto' "${short[@]}"
+	grep -q tune_thresholds thresholds.safetensors
+	use thresholds parcels.csv
+
+	# The second model is tested on the rows that the first has not seen, which it finds by their content.
+	head -n 41 flats.csv >fewer.csv
+	train seen 'data: {train: fewer.csv, target: rent}' 'model: auto' "${short[@]}"
+	train unseen 'data: {train: flats.csv}' 'model: seen.safetensors'
+	use unseen flats.csv
+
+	unzip -q "$here/../../frozen/inputs/mail.zip"
+	train mail 'data: {format: table, train: mail, text_files: true, target: label}' 'model: auto' "${short[@]}"
+	with_job mail
+
+	unzip -q "$here/../../frozen/inputs/timm_families.zip" 'timm-mobilenetv3/*'
+	train mobilenet "data: {format: images, train: images, $held}" 'model: {pretrained: timm-mobilenetv3}' "${short[@]}"
+	use mobilenet images
 fi
 
 rm -f "$here/$commit.zip"
