@@ -82,12 +82,12 @@ def test_rewording_every_message_changes_no_exception(tmp_path: Path, monkeypatc
 
 def test_a_program_before_the_previous_release_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     use_program("""echo '{"hello": "0.10+1a2b3c4d5e6f"}'; echo '{"result": {}}'""", monkeypatch)
-    with pytest.raises(lockstep.Error, match="needs lockstep 0.11 or newer; upgrade it"):
+    with pytest.raises(lockstep.Error, match="needs lockstep 0.12 or newer; upgrade it"):
         lockstep.train(houses(50), "price")
 
 
 def test_a_crash_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
-    use_program("""echo '{"hello": "0.11"}'; echo 'panic: oops' >&2; printf '{"resu'; exit 2""", monkeypatch)
+    use_program("""echo '{"hello": "0.12"}'; echo 'panic: oops' >&2; printf '{"resu'; exit 2""", monkeypatch)
     with pytest.raises(lockstep.Error, match=r"(?s)ended with code 2.*panic: oops") as raised:
         lockstep.train(houses(50), "price")
     assert raised.type is lockstep.Error

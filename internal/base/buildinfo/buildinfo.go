@@ -10,10 +10,10 @@ import (
 
 // Number is the number of the release that this source tree is, or is going to become. The script deploy/version.sh
 // reads it from this file.
-const Number = "0.12"
+const Number = "0.13"
 
 // Previous is the release before Number. It is the oldest release whose machines and commands work with this one.
-const Previous = "0.11"
+const Previous = "0.12"
 
 // Protocol is the version of the messages that workers exchange with each other and with the coordinator. It also
 // covers the timing trials that workers run together in pkg/allreduce and internal/transport/overlap. Releases up to

@@ -9,7 +9,7 @@ import "fmt"
 // Releases up to 0.11 call this number the edition, in their messages and in the Raft log, and schedule by it in the
 // same way. A leader of those releases therefore keeps a job away from workers that are too old, even though it cannot
 // read the job.
-const FeatureLevel = 14
+const FeatureLevel = 15
 
 // ReleaseOfLevel returns the release that has the given feature level, such as "0.12" for 14.
 func ReleaseOfLevel(level int) string { return fmt.Sprint("0.", level-2) }

@@ -31,12 +31,13 @@ const (
 	Release010
 	Release011
 	Release012
+	Release013
 
-	Newest = Release012
+	Newest = Release013
 )
 
 // Releases returns the names of the versions, from Release06 on.
-func Releases() []string { return []string{"0.6", "0.7", "0.8", "0.9", "0.10", "0.11", "0.12"} }
+func Releases() []string { return []string{"0.6", "0.7", "0.8", "0.9", "0.10", "0.11", "0.12", "0.13"} }
 
 // Release returns the name of the version, such as "0.9". A version that is too new for this program is treated as
 // Newest.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -133,6 +134,9 @@ func TestFrozenJobsUseEveryKind(t *testing.T) {
 		}
 		for _, choice := range field.Values {
 			setting := field.Name + ": " + choice
+			if setting == "version: "+buildinfo.Number { // Its defaults may still change.
+				continue
+			}
 			if choice != field.Default && !strings.Contains(texts, "\n"+setting+"\n") {
 				t.Errorf("no frozen job has %q; add one to testdata/frozen/sources.sh", setting)
 			}

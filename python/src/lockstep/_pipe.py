@@ -26,7 +26,7 @@ Ending = Literal["cancel", "fail", "leave", "loaded"]  # after leave, a job on a
 
 _EXCEPTIONS: dict[str, type[Error]] = {"invalid": InvalidJob, "unreachable": Unreachable, "job_failed": JobFailed, "job_cancelled": JobCancelled}
 _USAGE = 2  # the exit code of a program that does not know --pipe
-_OLDEST_PROGRAM = (0, 11)  # the previous release
+_OLDEST_PROGRAM = (0, 12)  # the previous release
 _PIPE_BYTES = 1 << 20  # Linux allows that many by default
 _ABORT_TIMEOUT = 30  # seconds for a child to kill its workers and remove its files
 _WAKE_EVERY = 0.5  # seconds; on Windows, Ctrl-C does not interrupt a wait
