@@ -14,6 +14,9 @@ import (
 // GOMAXPROCS is set, its value is used instead.
 func Threads() int { return threadsOn(coreSpeeds()) }
 
+// Cores returns the number of physical cores on which the process may run, or 0 if that is unknown.
+func Cores() int { return len(coreSpeeds()) }
+
 // CPUs returns the default number of threads for independent tasks, such as decoding images: one per logical CPU,
 // within GOMAXPROCS and CPU quotas. No task waits for another, so SMT siblings and efficiency cores all help.
 func CPUs() int { return threadsOn(nil) }

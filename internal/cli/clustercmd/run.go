@@ -44,7 +44,7 @@ func NewRun(r job.Reader) *cobra.Command {
 		Use:   "run -- COMMAND",
 		Short: "Run a command on a temporary cluster: Slurm, Kubernetes or ssh",
 		Long:  runHelp,
-		Example: `  srun -N4 lockstep run -- python train.py
+		Example: `  srun -N4 --exclusive --cpu-bind=none lockstep run -- python train.py
   lockstep run --hosts a,b,c -- lockstep train data.csv --target label --machines all
   torchrun --nproc-per-node 2 --no-python lockstep run -- python train.py`,
 		Args: func(_ *cobra.Command, args []string) error {

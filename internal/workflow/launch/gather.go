@@ -91,8 +91,7 @@ func (f *first) gather(ctx context.Context) error {
 
 	f.cluster.Workers = len(ready)
 	f.log.Printf("the cluster has %s: %s", display.Plural(len(ready), "worker"), describeWorkers(ready))
-	hasCores := func(m enrolled) bool { return m.Threads > 1 }
-	if f.Task.MoreCores != "" && f.Threads == 0 && !slices.ContainsFunc(ready, hasCores) {
+	if f.Task.MoreCores != "" && f.Threads == 0 && !slices.ContainsFunc(ready, enrolled.hasSeveralCores) {
 		f.log.Printf("warning: each task may use only one core; if the machines have more, %s", f.Task.MoreCores)
 	}
 	return nil

@@ -101,6 +101,20 @@ func TestRanksOfOneMachineDivideItsCores(t *testing.T) {
 	})
 }
 
+func TestOneCoreWithTwoThreadsIsOneCore(t *testing.T) {
+	for member, want := range map[hello]bool{
+		{Threads: 1, Cores: 1}:  false,
+		{Threads: 2, Cores: 1}:  false, // SMT
+		{Threads: 1, Cores: 64}: false, // a CPU quota
+		{Threads: 2, Cores: 2}:  true,
+		{Threads: 8}:            true, // Windows does not report its cores.
+	} {
+		if got := member.hasSeveralCores(); got != want {
+			t.Errorf("%d threads on %d cores count as several cores: %v, want %v", member.Threads, member.Cores, got, want)
+		}
+	}
+}
+
 func TestRosterRefusesReplacesAndEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &roster{ranks: 2, members: map[int]*enrolled{}}

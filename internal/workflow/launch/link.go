@@ -33,7 +33,13 @@ type hello struct {
 	// Members with the same Host and CPUs share those threads equally.
 	CPUs    string
 	Threads int
+	// Cores is the number of physical cores to which those CPUs belong, or 0 if it is unknown.
+	Cores int
 }
+
+// hasSeveralCores reports whether the member may compute on more than one physical core. Its threads alone do not show
+// that, because a single core with SMT gets two.
+func (h hello) hasSeveralCores() bool { return h.Threads > 1 && h.Cores != 1 }
 
 // order is a message from the first rank to a member (a rank that runs a worker). Exactly one of its fields is set.
 type order struct {

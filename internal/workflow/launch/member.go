@@ -92,7 +92,7 @@ type member struct {
 // newMember creates a member and its scratch folder. The caller must remove that folder.
 func newMember(program string, rank int, host string, log io.Writer) (*member, error) {
 	scratch, err := openScratch()
-	introduction := hello{Version: linkVersion, Rank: rank, Host: host, CPUs: allowedCPUs(), Threads: machine.Threads()}
+	introduction := hello{Version: linkVersion, Rank: rank, Host: host, CPUs: allowedCPUs(), Threads: machine.Threads(), Cores: machine.Cores()}
 	return &member{program: program, hello: introduction, scratch: scratch, log: log}, err
 }
 
