@@ -219,7 +219,7 @@ func TestWeightsThatWereNotDownloadedAreNotCalledMissing(t *testing.T) {
 		t.Fatal("the job must fail before the weights are downloaded")
 	}
 	t.Setenv("HF_HUB_OFFLINE", "1")
-	if _, err := prepareFineTuning(t, root, fineTuning, "model=hf://tiny/bert"); err == nil || !strings.Contains(err.Error(), "HF_HUB_OFFLINE is set") {
+	if _, err := prepareFineTuning(t, root, fineTuning, "model=hf://tiny/bert"); err == nil || !strings.Contains(err.Error(), "HF_HUB_OFFLINE") {
 		t.Error(err)
 	}
 }

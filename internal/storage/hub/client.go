@@ -100,7 +100,7 @@ func (c *Client) Resolve(ctx context.Context, ref Ref) (Snapshot, error) {
 }
 
 func (c *Client) offline() error {
-	return fmt.Errorf("%w: HF_HUB_OFFLINE is set, and the file is not in the cache %s; unset the variable to download it", ErrUnavailable, c.cfg.CacheDir)
+	return fmt.Errorf("%w: HF_HUB_OFFLINE or TRANSFORMERS_OFFLINE is set, and the file is not in the cache %s; unset the variable to download it", ErrUnavailable, c.cfg.CacheDir)
 }
 
 // Fetch returns the local path of one of the snapshot's files, and downloads the file if it is not cached. The name is

@@ -42,8 +42,9 @@ type Progress struct {
 }
 
 // ConfigFromEnv reads the environment variables of huggingface_hub through getenv: HF_HOME,
-// HF_HUB_CACHE, HF_ENDPOINT, HF_HUB_OFFLINE, HF_HUB_ETAG_TIMEOUT, HF_HUB_DOWNLOAD_TIMEOUT and
-// HF_TOKEN. Without HF_TOKEN it reads the file that `hf auth login` writes, or HF_TOKEN_PATH.
+// HF_HUB_CACHE, HF_ENDPOINT, HF_HUB_OFFLINE or else TRANSFORMERS_OFFLINE, HF_HUB_ETAG_TIMEOUT,
+// HF_HUB_DOWNLOAD_TIMEOUT and HF_TOKEN. Without HF_TOKEN it reads the file that `hf auth login`
+// writes, or HF_TOKEN_PATH.
 func ConfigFromEnv(getenv func(string) string) Config {
 	user := getenv("HOME")
 	if runtime.GOOS == "windows" {
@@ -72,12 +73,13 @@ func ConfigFromEnv(getenv func(string) string) Config {
 	if cache == "" {
 		cache = orTemporary(below(home, "hub"))
 	}
+	offline := cmp.Or(getenv("HF_HUB_OFFLINE"), getenv("TRANSFORMERS_OFFLINE"))
 	return Config{
 		CacheDir:        cache,
 		Endpoint:        getenv("HF_ENDPOINT"),
 		Token:           strings.TrimSpace(token),
 		FromLogin:       fromLogin,
-		Offline:         slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(getenv("HF_HUB_OFFLINE"))),
+		Offline:         slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(offline)),
 		MetadataTimeout: seconds("HF_HUB_ETAG_TIMEOUT"),
 		StallTimeout:    seconds("HF_HUB_DOWNLOAD_TIMEOUT"),
 	}

@@ -167,6 +167,8 @@ func TestConfigFromEnv(t *testing.T) {
 	}{
 		{map[string]string{"HOME": home, "HF_HUB_OFFLINE": "0"}, ".cache/huggingface/hub", "", false},
 		{map[string]string{"HOME": home, "HF_HOME": "~/hf", "HF_HUB_OFFLINE": "True"}, "hf/hub", "stored", true},
+		{map[string]string{"HOME": home, "TRANSFORMERS_OFFLINE": "1"}, ".cache/huggingface/hub", "", true},
+		{map[string]string{"HOME": home, "TRANSFORMERS_OFFLINE": "1", "HF_HUB_OFFLINE": "0"}, ".cache/huggingface/hub", "", false},
 		{map[string]string{"HF_HOME": home + "/hf", "HF_HUB_CACHE": home, "HF_TOKEN": "set"}, "", "set", false},
 	} {
 		got := ConfigFromEnv(func(name string) string { return c.env[name] })

@@ -105,7 +105,7 @@ func Serve(t testing.TB, models map[string]string) {
 	t.Cleanup(server.Close)
 	t.Setenv("HF_ENDPOINT", server.URL)
 	t.Setenv("HF_TOKEN", "test")
-	t.Setenv("HF_HUB_OFFLINE", "")
+	t.Setenv("HF_HUB_OFFLINE", "0") // This also overrides TRANSFORMERS_OFFLINE.
 	NewCache(t)
 }
 
