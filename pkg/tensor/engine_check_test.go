@@ -135,6 +135,7 @@ func calls(e *Engine) map[string]call {
 		"DropoutMask":                  {args: []any{f32(5), float32(0.5), stream, uint64(1)}, free: "0"},
 		"Uniform":                      {args: []any{f32(5), float32(0), float32(1), stream, uint64(1)}, free: "0"},
 		"Normal":                       {args: []any{f32(5), float32(0), float32(1), stream, uint64(2)}, free: "0"},
+		"Flush":                        {args: []any{f32(5), float32(1)}, free: "0"},
 		"SGD":                          {args: []any{f32(5), f32(5), f32(5), SGDStep{Momentum: 0.5}}, free: "0"},
 		"Adam":                         {args: []any{f32(5), f32(5), f32(5), f32(5), AdamStep{}}, free: "0"},
 		"RMSProp":                      {args: []any{f32(5), f32(5), f32(5), f32(5), f32(5), RMSPropStep{Momentum: 0.5, Centred: true}}, free: "0"},

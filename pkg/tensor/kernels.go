@@ -199,6 +199,7 @@ type vector struct {
 	s0, s1, s2 uint64
 	s3, s4, s5 uint64
 	s6, s7, s8 uint64
+	s9         uint64
 
 	part0, part1 [16]float32
 }

@@ -4,6 +4,7 @@ import "slices"
 
 func trainingSweeps() []sweep {
 	return []sweep{
+		{[]string{"Flush"}, 60, sweepFlush},
 		{[]string{"SGD"}, 200, sweepSGD},
 		{[]string{"Adam"}, 150, sweepAdam},
 		{[]string{"AdamDrain", "SumSquaresInt"}, 60, sweepIntegerSums},
@@ -15,6 +16,20 @@ func trainingSweeps() []sweep {
 		{[]string{"TransposeStrided"}, 120, sweepTransposeStrided},
 		{[]string{"AddStrided"}, 120, sweepStrided},
 	}
+}
+
+func sweepFlush(c *trial) {
+	const floor = 0.5
+	n := c.length()
+	x := c.out(n)
+	c.batch(n, func(from, to int) { c.e.Flush(x[from:to], floor) })
+	was := c.was(x)
+	c.check("x", x, 1, func(i int) num {
+		if abs32(was[i]) < floor {
+			return exact(0)
+		}
+		return exact(was[i])
+	})
 }
 
 func sweepSGD(c *trial) {

@@ -278,6 +278,9 @@ func vecNesterov_avx2(p *vector)
 func vecAdam_avx2(p *vector)
 
 //go:noescape
+func vecFlush_avx2(p *vector)
+
+//go:noescape
 func vecKeep_avx2(p *vector)
 
 //go:noescape
@@ -491,6 +494,7 @@ func vectors_avx2() vectors {
 		opMomentum:          vecMomentum_avx2,
 		opNesterov:          vecNesterov_avx2,
 		opAdam:              vecAdam_avx2,
+		opFlush:             vecFlush_avx2,
 		opKeep:              vecKeep_avx2,
 		opUniform:           vecUniform_avx2,
 		opMaxPool:           vecMaxPool_avx2,

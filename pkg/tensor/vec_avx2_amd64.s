@@ -1967,8 +1967,8 @@ TEXT ·vecQuantize_avx2(SB), $0-8
 	MOVQ         8(AX), SI
 	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Y0
-	VMOVUPS      160(AX), Y1
-	VMOVUPS      192(AX), Y2
+	VMOVUPS      168(AX), Y1
+	VMOVUPS      200(AX), Y2
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -2097,8 +2097,8 @@ part197None:
 	ADDQ      $0x00000020, DX
 
 done:
-	VMOVUPS Y1, 160(AX)
-	VMOVUPS Y2, 192(AX)
+	VMOVUPS Y1, 168(AX)
+	VMOVUPS Y2, 200(AX)
 	VZEROUPPER
 	RET
 
@@ -5273,8 +5273,8 @@ TEXT ·vecSum_avx2(SB), $0-8
 	MOVQ    (AX), CX
 	XORQ    DX, DX
 	MOVQ    8(AX), BX
-	VMOVUPS 160(AX), Y0
-	VMOVUPS 192(AX), Y1
+	VMOVUPS 168(AX), Y0
+	VMOVUPS 200(AX), Y1
 	SUBQ    $0x10, CX
 	JLT     rest
 
@@ -5317,8 +5317,8 @@ rest:
 	ADDQ       $0x00000020, DX
 
 done:
-	VMOVUPS Y0, 160(AX)
-	VMOVUPS Y1, 192(AX)
+	VMOVUPS Y0, 168(AX)
+	VMOVUPS Y1, 200(AX)
 	VZEROUPPER
 	RET
 
@@ -5330,8 +5330,8 @@ TEXT ·vecDot_avx2(SB), $0-8
 	XORQ    DX, DX
 	MOVQ    8(AX), BX
 	MOVQ    16(AX), SI
-	VMOVUPS 160(AX), Y0
-	VMOVUPS 192(AX), Y1
+	VMOVUPS 168(AX), Y0
+	VMOVUPS 200(AX), Y1
 	SUBQ    $0x10, CX
 	JLT     rest
 
@@ -5380,8 +5380,8 @@ rest:
 	ADDQ        $0x00000020, DX
 
 done:
-	VMOVUPS Y0, 160(AX)
-	VMOVUPS Y1, 192(AX)
+	VMOVUPS Y0, 168(AX)
+	VMOVUPS Y1, 200(AX)
 	VZEROUPPER
 	RET
 
@@ -5392,8 +5392,8 @@ TEXT ·vecMax_avx2(SB), $0-8
 	MOVQ    (AX), CX
 	XORQ    DX, DX
 	MOVQ    8(AX), BX
-	VMOVUPS 160(AX), Y0
-	VMOVUPS 192(AX), Y1
+	VMOVUPS 168(AX), Y0
+	VMOVUPS 200(AX), Y1
 	SUBQ    $0x10, CX
 	JLT     rest
 
@@ -5436,8 +5436,8 @@ rest:
 	ADDQ       $0x00000020, DX
 
 done:
-	VMOVUPS Y0, 160(AX)
-	VMOVUPS Y1, 192(AX)
+	VMOVUPS Y0, 168(AX)
+	VMOVUPS Y1, 200(AX)
 	VZEROUPPER
 	RET
 
@@ -5448,8 +5448,8 @@ TEXT ·vecMaxAbs_avx2(SB), $0-8
 	MOVQ    (AX), CX
 	XORQ    DX, DX
 	MOVQ    8(AX), BX
-	VMOVUPS 160(AX), Y0
-	VMOVUPS 192(AX), Y1
+	VMOVUPS 168(AX), Y0
+	VMOVUPS 200(AX), Y1
 	SUBQ    $0x10, CX
 	JLT     rest
 
@@ -5496,8 +5496,8 @@ rest:
 	ADDQ       $0x00000020, DX
 
 done:
-	VMOVUPS Y0, 160(AX)
-	VMOVUPS Y1, 192(AX)
+	VMOVUPS Y0, 168(AX)
+	VMOVUPS Y1, 200(AX)
 	VZEROUPPER
 	RET
 
@@ -5510,8 +5510,8 @@ TEXT ·vecExpSum_avx2(SB), $0-8
 	MOVQ         56(AX), BX
 	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
-	VMOVUPS      160(AX), Y1
-	VMOVUPS      192(AX), Y2
+	VMOVUPS      168(AX), Y1
+	VMOVUPS      200(AX), Y2
 	SUBQ         $0x10, CX
 	JLT          few
 
@@ -5800,8 +5800,8 @@ part219None:
 	ADDQ      $0x00000020, DX
 
 done:
-	VMOVUPS Y1, 160(AX)
-	VMOVUPS Y2, 192(AX)
+	VMOVUPS Y1, 168(AX)
+	VMOVUPS Y2, 200(AX)
 	VZEROUPPER
 	RET
 
@@ -5869,12 +5869,12 @@ done:
 	VMAXPS     Y1, Y0, Y0
 	VSHUFPS    $0xb1, Y0, Y0, Y1
 	VMAXPS     Y1, Y0, Y0
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X0, (CX)(SI*4)
-	ADDQ       304(AX), BX
-	ADDQ       296(AX), DI
+	ADDQ       312(AX), BX
+	ADDQ       304(AX), DI
 	INCQ       SI
-	CMPQ       SI, 288(AX)
+	CMPQ       SI, 296(AX)
 	JLT        row
 	VZEROUPPER
 	RET
@@ -5892,7 +5892,7 @@ TEXT ·vecRowsExpSum_avx2(SB), $0-8
 	MOVQ         CX, R8
 
 row:
-	MOVQ         344(AX), CX
+	MOVQ         352(AX), CX
 	VBROADCASTSS (CX)(DI*4), Y0
 	VMOVUPS      constants_avx2<>+1728(SB), Y1
 	VMOVUPS      constants_avx2<>+1728(SB), Y2
@@ -6193,13 +6193,13 @@ done:
 	VADDPS     Y0, Y1, Y1
 	VSHUFPS    $0xb1, Y1, Y1, Y0
 	VADDPS     Y0, Y1, Y1
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X1, (CX)(DI*4)
-	ADDQ       336(AX), BX
-	ADDQ       304(AX), SI
-	ADDQ       296(AX), R8
+	ADDQ       344(AX), BX
+	ADDQ       312(AX), SI
+	ADDQ       304(AX), R8
 	INCQ       DI
-	CMPQ       DI, 288(AX)
+	CMPQ       DI, 296(AX)
 	JLT        row
 	VZEROUPPER
 	RET
@@ -6217,7 +6217,7 @@ TEXT ·vecRowsScale_avx2(SB), $0-8
 	MOVQ         CX, R8
 
 row:
-	MOVQ         344(AX), CX
+	MOVQ         352(AX), CX
 	VBROADCASTSS (CX)(DI*4), Y0
 	MOVQ         R8, CX
 	XORQ         DX, DX
@@ -6275,11 +6275,11 @@ part222None:
 	ADDQ $0x00000020, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 296(AX), R8
+	ADDQ 344(AX), BX
+	ADDQ 312(AX), SI
+	ADDQ 304(AX), R8
 	INCQ DI
-	CMPQ DI, 288(AX)
+	CMPQ DI, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -6355,13 +6355,13 @@ done:
 	VADDPS     Y1, Y0, Y0
 	VSHUFPS    $0xb1, Y0, Y0, Y1
 	VADDPS     Y1, Y0, Y0
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X0, (CX)(DI*4)
-	ADDQ       304(AX), BX
-	ADDQ       312(AX), SI
-	ADDQ       296(AX), R8
+	ADDQ       312(AX), BX
+	ADDQ       320(AX), SI
+	ADDQ       304(AX), R8
 	INCQ       DI
-	CMPQ       DI, 288(AX)
+	CMPQ       DI, 296(AX)
 	JLT        row
 	VZEROUPPER
 	RET
@@ -6380,7 +6380,7 @@ TEXT ·vecRowsSoftmaxBack_avx2(SB), $0-8
 	MOVQ         CX, R9
 
 row:
-	MOVQ         344(AX), CX
+	MOVQ         352(AX), CX
 	VBROADCASTSS (CX)(R8*4), Y0
 	MOVQ         R9, CX
 	XORQ         DX, DX
@@ -6444,12 +6444,12 @@ part223None:
 	ADDQ $0x00000020, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 312(AX), DI
-	ADDQ 296(AX), R9
+	ADDQ 344(AX), BX
+	ADDQ 312(AX), SI
+	ADDQ 320(AX), DI
+	ADDQ 304(AX), R9
 	INCQ R8
-	CMPQ R8, 288(AX)
+	CMPQ R8, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -6527,11 +6527,11 @@ part224None:
 	ADDQ $0x00000020, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 296(AX), R8
+	ADDQ 344(AX), BX
+	ADDQ 312(AX), SI
+	ADDQ 304(AX), R8
 	INCQ DI
-	CMPQ DI, 288(AX)
+	CMPQ DI, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -6649,15 +6649,15 @@ part226None:
 	ADDQ $0x00000020, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 336(AX), SI
-	ADDQ 328(AX), DI
-	ADDQ 304(AX), R8
-	ADDQ 312(AX), R9
-	ADDQ 320(AX), R10
-	ADDQ 296(AX), R12
+	ADDQ 344(AX), BX
+	ADDQ 344(AX), SI
+	ADDQ 336(AX), DI
+	ADDQ 312(AX), R8
+	ADDQ 320(AX), R9
+	ADDQ 328(AX), R10
+	ADDQ 304(AX), R12
 	INCQ R11
-	CMPQ R11, 288(AX)
+	CMPQ R11, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -6739,8 +6739,8 @@ TEXT ·vecSquares_avx2(SB), $0-8
 	XORQ         DX, DX
 	MOVQ         8(AX), BX
 	VBROADCASTSS 88(AX), Y0
-	VMOVUPS      160(AX), Y1
-	VMOVUPS      192(AX), Y2
+	VMOVUPS      168(AX), Y1
+	VMOVUPS      200(AX), Y2
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -6787,8 +6787,8 @@ rest:
 	ADDQ        $0x00000020, DX
 
 done:
-	VMOVUPS Y1, 160(AX)
-	VMOVUPS Y2, 192(AX)
+	VMOVUPS Y1, 168(AX)
+	VMOVUPS Y2, 200(AX)
 	VZEROUPPER
 	RET
 
@@ -8649,10 +8649,10 @@ TEXT ·vecPlaneSums_avx2(SB), $0-8
 	MOVQ         8(AX), BX
 	MOVQ         16(AX), SI
 	VBROADCASTSS 88(AX), Y0
-	VMOVUPS      160(AX), Y1
-	VMOVUPS      192(AX), Y2
-	VMOVUPS      224(AX), Y3
-	VMOVUPS      256(AX), Y4
+	VMOVUPS      168(AX), Y1
+	VMOVUPS      200(AX), Y2
+	VMOVUPS      232(AX), Y3
+	VMOVUPS      264(AX), Y4
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -8713,10 +8713,10 @@ rest:
 	ADDQ        $0x00000020, DX
 
 done:
-	VMOVUPS Y1, 160(AX)
-	VMOVUPS Y2, 192(AX)
-	VMOVUPS Y3, 224(AX)
-	VMOVUPS Y4, 256(AX)
+	VMOVUPS Y1, 168(AX)
+	VMOVUPS Y2, 200(AX)
+	VMOVUPS Y3, 232(AX)
+	VMOVUPS Y4, 264(AX)
 	VZEROUPPER
 	RET
 
@@ -8972,10 +8972,10 @@ TEXT ·vecPlaneSumsReLU_avx2(SB), $0-8
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	VMOVUPS      160(AX), Y3
-	VMOVUPS      192(AX), Y4
-	VMOVUPS      224(AX), Y5
-	VMOVUPS      256(AX), Y6
+	VMOVUPS      168(AX), Y3
+	VMOVUPS      200(AX), Y4
+	VMOVUPS      232(AX), Y5
+	VMOVUPS      264(AX), Y6
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -9056,10 +9056,10 @@ rest:
 	ADDQ        $0x00000020, DX
 
 done:
-	VMOVUPS Y3, 160(AX)
-	VMOVUPS Y4, 192(AX)
-	VMOVUPS Y5, 224(AX)
-	VMOVUPS Y6, 256(AX)
+	VMOVUPS Y3, 168(AX)
+	VMOVUPS Y4, 200(AX)
+	VMOVUPS Y5, 232(AX)
+	VMOVUPS Y6, 264(AX)
 	VZEROUPPER
 	RET
 
@@ -9389,10 +9389,10 @@ TEXT ·vecPlaneSumsReLU6_avx2(SB), $0-8
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	VMOVUPS      160(AX), Y3
-	VMOVUPS      192(AX), Y4
-	VMOVUPS      224(AX), Y5
-	VMOVUPS      256(AX), Y6
+	VMOVUPS      168(AX), Y3
+	VMOVUPS      200(AX), Y4
+	VMOVUPS      232(AX), Y5
+	VMOVUPS      264(AX), Y6
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -9481,10 +9481,10 @@ rest:
 	ADDQ        $0x00000020, DX
 
 done:
-	VMOVUPS Y3, 160(AX)
-	VMOVUPS Y4, 192(AX)
-	VMOVUPS Y5, 224(AX)
-	VMOVUPS Y6, 256(AX)
+	VMOVUPS Y3, 168(AX)
+	VMOVUPS Y4, 200(AX)
+	VMOVUPS Y5, 232(AX)
+	VMOVUPS Y6, 264(AX)
 	VZEROUPPER
 	RET
 
@@ -9823,8 +9823,8 @@ TEXT ·vecCentre_avx2(SB), $0-8
 	MOVQ         56(AX), BX
 	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Y0
-	VMOVUPS      160(AX), Y1
-	VMOVUPS      192(AX), Y2
+	VMOVUPS      168(AX), Y1
+	VMOVUPS      200(AX), Y2
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -9931,8 +9931,8 @@ part258None:
 	ADDQ        $0x00000020, DX
 
 done:
-	VMOVUPS Y1, 160(AX)
-	VMOVUPS Y2, 192(AX)
+	VMOVUPS Y1, 168(AX)
+	VMOVUPS Y2, 200(AX)
 	VZEROUPPER
 	RET
 
@@ -10057,10 +10057,10 @@ TEXT ·vecNormSums_avx2(SB), $0-8
 	MOVQ    8(AX), BX
 	MOVQ    16(AX), SI
 	MOVQ    24(AX), DI
-	VMOVUPS 160(AX), Y0
-	VMOVUPS 192(AX), Y1
-	VMOVUPS 224(AX), Y2
-	VMOVUPS 256(AX), Y3
+	VMOVUPS 168(AX), Y0
+	VMOVUPS 200(AX), Y1
+	VMOVUPS 232(AX), Y2
+	VMOVUPS 264(AX), Y3
 	SUBQ    $0x10, CX
 	JLT     rest
 
@@ -10127,10 +10127,10 @@ rest:
 	ADDQ        $0x00000020, DX
 
 done:
-	VMOVUPS Y0, 160(AX)
-	VMOVUPS Y1, 192(AX)
-	VMOVUPS Y2, 224(AX)
-	VMOVUPS Y3, 256(AX)
+	VMOVUPS Y0, 168(AX)
+	VMOVUPS Y1, 200(AX)
+	VMOVUPS Y2, 232(AX)
+	VMOVUPS Y3, 264(AX)
 	VZEROUPPER
 	RET
 
@@ -10660,7 +10660,7 @@ done:
 	RET
 
 // func vecMomentum_avx2(p *vector)
-// Requires: AVX, MMX+, POPCNT
+// Requires: AVX, AVX2, MMX+, POPCNT
 TEXT ·vecMomentum_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -10673,8 +10673,77 @@ TEXT ·vecMomentum_avx2(SB), $0-8
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	SUBQ         $0x08, CX
-	JLT          rest
+	VBROADCASTSS 160(AX), Y3
+	SUBQ         $0x18, CX
+	JLT          few
+
+abreast:
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2112(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2112(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2112(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2112(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2112(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y4
+	VMOVUPS    32(DI)(DX*1), Y5
+	VMOVUPS    64(DI)(DX*1), Y6
+	VMOVUPS    (R8)(DX*1), Y7
+	VMOVUPS    32(R8)(DX*1), Y8
+	VMOVUPS    64(R8)(DX*1), Y9
+	VMULPS     Y4, Y1, Y10
+	VMULPS     Y5, Y1, Y11
+	VMULPS     Y6, Y1, Y12
+	VADDPS     Y10, Y7, Y7
+	VADDPS     Y11, Y8, Y8
+	VADDPS     Y12, Y9, Y9
+	VMOVUPS    (R9)(DX*1), Y10
+	VMOVUPS    32(R9)(DX*1), Y11
+	VMOVUPS    64(R9)(DX*1), Y12
+	VMULPS     Y10, Y2, Y10
+	VMULPS     Y11, Y2, Y11
+	VMULPS     Y12, Y2, Y12
+	VADDPS     Y7, Y10, Y7
+	VADDPS     Y8, Y11, Y8
+	VADDPS     Y9, Y12, Y9
+	VMOVUPS    Y7, Y10
+	VMOVUPS    Y8, Y11
+	VMOVUPS    Y9, Y12
+	VPAND      constants_avx2<>+1984(SB), Y10, Y10
+	VPAND      constants_avx2<>+1984(SB), Y11, Y11
+	VPAND      constants_avx2<>+1984(SB), Y12, Y12
+	VCMPPS     $0x11, Y3, Y10, Y10
+	VCMPPS     $0x11, Y3, Y11, Y11
+	VCMPPS     $0x11, Y3, Y12, Y12
+	VMOVUPS    constants_avx2<>+1728(SB), Y13
+	VBLENDVPS  Y10, Y13, Y7, Y10
+	VMOVUPS    constants_avx2<>+1728(SB), Y13
+	VBLENDVPS  Y11, Y13, Y8, Y11
+	VMOVUPS    constants_avx2<>+1728(SB), Y13
+	VBLENDVPS  Y12, Y13, Y9, Y12
+	VMULPS     Y7, Y0, Y7
+	VMULPS     Y8, Y0, Y8
+	VMULPS     Y9, Y0, Y9
+	VSUBPS     Y7, Y4, Y4
+	VSUBPS     Y8, Y5, Y5
+	VSUBPS     Y9, Y6, Y6
+	VMOVUPS    Y10, (SI)(DX*1)
+	VMOVUPS    Y4, (BX)(DX*1)
+	VMOVUPS    Y11, 32(SI)(DX*1)
+	VMOVUPS    Y5, 32(BX)(DX*1)
+	VMOVUPS    Y12, 64(SI)(DX*1)
+	VMOVUPS    Y6, 64(BX)(DX*1)
+	ADDQ       $0x00000060, DX
+	SUBQ       $0x18, CX
+	JGE        abreast
+
+few:
+	ADDQ $0x18, CX
+	SUBQ $0x08, CX
+	JLT  rest
 
 loop:
 	PREFETCHT0 2048(DI)(DX*1)
@@ -10682,17 +10751,22 @@ loop:
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (DI)(DX*1), Y3
-	VMOVUPS    (R8)(DX*1), Y4
-	VMULPS     Y3, Y1, Y5
-	VADDPS     Y5, Y4, Y4
-	VMOVUPS    (R9)(DX*1), Y5
-	VMULPS     Y5, Y2, Y5
-	VADDPS     Y4, Y5, Y4
-	VMULPS     Y4, Y0, Y5
-	VSUBPS     Y5, Y3, Y3
-	VMOVUPS    Y4, (SI)(DX*1)
-	VMOVUPS    Y3, (BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y4
+	VMOVUPS    (R8)(DX*1), Y5
+	VMULPS     Y4, Y1, Y6
+	VADDPS     Y6, Y5, Y5
+	VMOVUPS    (R9)(DX*1), Y6
+	VMULPS     Y6, Y2, Y6
+	VADDPS     Y5, Y6, Y5
+	VMOVUPS    Y5, Y6
+	VPAND      constants_avx2<>+1984(SB), Y6, Y6
+	VCMPPS     $0x11, Y3, Y6, Y6
+	VMOVUPS    constants_avx2<>+1728(SB), Y7
+	VBLENDVPS  Y6, Y7, Y5, Y6
+	VMULPS     Y5, Y0, Y5
+	VSUBPS     Y5, Y4, Y4
+	VMOVUPS    Y6, (SI)(DX*1)
+	VMOVUPS    Y4, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -10702,24 +10776,29 @@ rest:
 	JEQ        done
 	MOVQ       80(AX), AX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y3
+	VMOVUPS    (CX), Y4
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (DI)(DX*1), Y3, Y4
-	VMASKMOVPS (R8)(DX*1), Y3, Y5
-	VMULPS     Y4, Y1, Y1
-	VADDPS     Y1, Y5, Y1
-	VMASKMOVPS (R9)(DX*1), Y3, Y5
-	VMULPS     Y5, Y2, Y2
+	VMASKMOVPS (DI)(DX*1), Y4, Y5
+	VMASKMOVPS (R8)(DX*1), Y4, Y6
+	VMULPS     Y5, Y1, Y1
+	VADDPS     Y1, Y6, Y1
+	VMASKMOVPS (R9)(DX*1), Y4, Y6
+	VMULPS     Y6, Y2, Y2
 	VADDPS     Y1, Y2, Y1
+	VMOVUPS    Y1, Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VCMPPS     $0x11, Y3, Y2, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y2, Y3, Y1, Y2
 	VMULPS     Y1, Y0, Y0
-	VSUBPS     Y0, Y4, Y0
-	VMOVMSKPS  Y3, AX
+	VSUBPS     Y0, Y5, Y0
+	VMOVMSKPS  Y4, AX
 	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y1, Y1
+	VMOVAPS    Y2, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part268Four
@@ -10745,7 +10824,7 @@ part268One:
 	VMOVSS X1, (CX)
 
 part268None:
-	VMOVMSKPS Y3, AX
+	VMOVMSKPS Y4, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
@@ -10780,7 +10859,7 @@ done:
 	RET
 
 // func vecNesterov_avx2(p *vector)
-// Requires: AVX, MMX+, POPCNT
+// Requires: AVX, AVX2, MMX+, POPCNT
 TEXT ·vecNesterov_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -10793,8 +10872,60 @@ TEXT ·vecNesterov_avx2(SB), $0-8
 	VBROADCASTSS 88(AX), Y0
 	VBROADCASTSS 96(AX), Y1
 	VBROADCASTSS 104(AX), Y2
-	SUBQ         $0x08, CX
-	JLT          rest
+	VBROADCASTSS 160(AX), Y3
+	SUBQ         $0x10, CX
+	JLT          few
+
+abreast:
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y4
+	VMOVUPS    32(DI)(DX*1), Y5
+	VMOVUPS    (R8)(DX*1), Y6
+	VMOVUPS    32(R8)(DX*1), Y7
+	VMULPS     Y4, Y1, Y8
+	VMULPS     Y5, Y1, Y9
+	VADDPS     Y8, Y6, Y6
+	VADDPS     Y9, Y7, Y7
+	VMOVUPS    (R9)(DX*1), Y8
+	VMOVUPS    32(R9)(DX*1), Y9
+	VMULPS     Y8, Y2, Y8
+	VMULPS     Y9, Y2, Y9
+	VADDPS     Y6, Y8, Y8
+	VADDPS     Y7, Y9, Y9
+	VMOVUPS    Y8, Y10
+	VMOVUPS    Y9, Y11
+	VPAND      constants_avx2<>+1984(SB), Y10, Y10
+	VPAND      constants_avx2<>+1984(SB), Y11, Y11
+	VCMPPS     $0x11, Y3, Y10, Y10
+	VCMPPS     $0x11, Y3, Y11, Y11
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VBLENDVPS  Y10, Y12, Y8, Y10
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VBLENDVPS  Y11, Y12, Y9, Y11
+	VMULPS     Y8, Y2, Y8
+	VMULPS     Y9, Y2, Y9
+	VADDPS     Y8, Y6, Y6
+	VADDPS     Y9, Y7, Y7
+	VMULPS     Y6, Y0, Y6
+	VMULPS     Y7, Y0, Y7
+	VSUBPS     Y6, Y4, Y4
+	VSUBPS     Y7, Y5, Y5
+	VMOVUPS    Y10, (SI)(DX*1)
+	VMOVUPS    Y4, (BX)(DX*1)
+	VMOVUPS    Y11, 32(SI)(DX*1)
+	VMOVUPS    Y5, 32(BX)(DX*1)
+	ADDQ       $0x00000040, DX
+	SUBQ       $0x10, CX
+	JGE        abreast
+
+few:
+	ADDQ $0x10, CX
+	SUBQ $0x08, CX
+	JLT  rest
 
 loop:
 	PREFETCHT0 2048(DI)(DX*1)
@@ -10802,19 +10933,24 @@ loop:
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (DI)(DX*1), Y3
-	VMOVUPS    (R8)(DX*1), Y4
-	VMULPS     Y3, Y1, Y5
-	VADDPS     Y5, Y4, Y4
-	VMOVUPS    (R9)(DX*1), Y5
-	VMULPS     Y5, Y2, Y5
-	VADDPS     Y4, Y5, Y5
-	VMULPS     Y5, Y2, Y6
-	VADDPS     Y6, Y4, Y4
-	VMULPS     Y4, Y0, Y4
-	VSUBPS     Y4, Y3, Y3
-	VMOVUPS    Y5, (SI)(DX*1)
-	VMOVUPS    Y3, (BX)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y4
+	VMOVUPS    (R8)(DX*1), Y5
+	VMULPS     Y4, Y1, Y6
+	VADDPS     Y6, Y5, Y5
+	VMOVUPS    (R9)(DX*1), Y6
+	VMULPS     Y6, Y2, Y6
+	VADDPS     Y5, Y6, Y6
+	VMOVUPS    Y6, Y7
+	VPAND      constants_avx2<>+1984(SB), Y7, Y7
+	VCMPPS     $0x11, Y3, Y7, Y7
+	VMOVUPS    constants_avx2<>+1728(SB), Y8
+	VBLENDVPS  Y7, Y8, Y6, Y7
+	VMULPS     Y6, Y2, Y6
+	VADDPS     Y6, Y5, Y5
+	VMULPS     Y5, Y0, Y5
+	VSUBPS     Y5, Y4, Y4
+	VMOVUPS    Y7, (SI)(DX*1)
+	VMOVUPS    Y4, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -10824,26 +10960,31 @@ rest:
 	JEQ        done
 	MOVQ       80(AX), AX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y3
+	VMOVUPS    (CX), Y4
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (DI)(DX*1), Y3, Y4
-	VMASKMOVPS (R8)(DX*1), Y3, Y5
-	VMULPS     Y4, Y1, Y1
-	VADDPS     Y1, Y5, Y1
-	VMASKMOVPS (R9)(DX*1), Y3, Y5
-	VMULPS     Y5, Y2, Y5
-	VADDPS     Y1, Y5, Y5
-	VMULPS     Y5, Y2, Y2
+	VMASKMOVPS (DI)(DX*1), Y4, Y5
+	VMASKMOVPS (R8)(DX*1), Y4, Y6
+	VMULPS     Y5, Y1, Y1
+	VADDPS     Y1, Y6, Y1
+	VMASKMOVPS (R9)(DX*1), Y4, Y6
+	VMULPS     Y6, Y2, Y6
+	VADDPS     Y1, Y6, Y6
+	VMOVUPS    Y6, Y7
+	VPAND      constants_avx2<>+1984(SB), Y7, Y7
+	VCMPPS     $0x11, Y3, Y7, Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y7
+	VBLENDVPS  Y3, Y7, Y6, Y3
+	VMULPS     Y6, Y2, Y2
 	VADDPS     Y2, Y1, Y1
 	VMULPS     Y1, Y0, Y0
-	VSUBPS     Y0, Y4, Y0
-	VMOVMSKPS  Y3, AX
+	VSUBPS     Y0, Y5, Y0
+	VMOVMSKPS  Y4, AX
 	LEAQ       (SI)(DX*1), CX
-	VMOVAPS    Y5, Y1
+	VMOVAPS    Y3, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
 	JEQ        part270Four
@@ -10869,7 +11010,7 @@ part270One:
 	VMOVSS X1, (CX)
 
 part270None:
-	VMOVMSKPS Y3, AX
+	VMOVMSKPS Y4, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
@@ -10904,7 +11045,7 @@ done:
 	RET
 
 // func vecAdam_avx2(p *vector)
-// Requires: AVX, MMX+, POPCNT
+// Requires: AVX, AVX2, MMX+, POPCNT
 TEXT ·vecAdam_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -10925,6 +11066,7 @@ TEXT ·vecAdam_avx2(SB), $0-8
 	VBROADCASTSS 152(AX), Y6
 	VBROADCASTSS 128(AX), Y7
 	VBROADCASTSS 136(AX), Y8
+	VBROADCASTSS 160(AX), Y9
 	SUBQ         $0x08, CX
 	JLT          rest
 
@@ -10936,29 +11078,39 @@ loop:
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (R9)(DX*1), Y9
-	VMOVUPS    (R10)(DX*1), Y10
-	VMULPS     Y9, Y0, Y11
-	VADDPS     Y11, Y10, Y10
-	VMOVUPS    (R11)(DX*1), Y11
-	VMULPS     Y11, Y1, Y11
-	VMULPS     Y10, Y2, Y12
+	VMOVUPS    (R9)(DX*1), Y10
+	VMOVUPS    (R10)(DX*1), Y11
+	VMULPS     Y10, Y0, Y12
 	VADDPS     Y12, Y11, Y11
-	VMOVUPS    (R8)(DX*1), Y12
-	VMULPS     Y12, Y3, Y12
-	VMULPS     Y10, Y10, Y10
-	VMULPS     Y10, Y4, Y10
-	VADDPS     Y10, Y12, Y10
-	VSQRTPS    Y10, Y12
-	VMULPS     Y5, Y12, Y12
-	VADDPS     Y6, Y12, Y12
-	VMULPS     Y9, Y7, Y9
-	VMULPS     Y11, Y8, Y13
-	VDIVPS     Y12, Y13, Y12
-	VSUBPS     Y12, Y9, Y9
-	VMOVUPS    Y9, (BX)(DX*1)
-	VMOVUPS    Y11, (SI)(DX*1)
-	VMOVUPS    Y10, (DI)(DX*1)
+	VMOVUPS    (R11)(DX*1), Y12
+	VMULPS     Y12, Y1, Y12
+	VMULPS     Y11, Y2, Y13
+	VADDPS     Y13, Y12, Y12
+	VMOVUPS    (R8)(DX*1), Y13
+	VMULPS     Y13, Y3, Y13
+	VMULPS     Y11, Y11, Y11
+	VMULPS     Y11, Y4, Y11
+	VADDPS     Y11, Y13, Y11
+	VSQRTPS    Y11, Y13
+	VMULPS     Y5, Y13, Y13
+	VADDPS     Y6, Y13, Y13
+	VMULPS     Y10, Y7, Y10
+	VMULPS     Y12, Y8, Y14
+	VDIVPS     Y13, Y14, Y13
+	VSUBPS     Y13, Y10, Y10
+	VMOVUPS    Y12, Y13
+	VPAND      constants_avx2<>+1984(SB), Y13, Y13
+	VCMPPS     $0x11, Y9, Y13, Y13
+	VMOVUPS    constants_avx2<>+1728(SB), Y14
+	VBLENDVPS  Y13, Y14, Y12, Y12
+	VMOVUPS    Y11, Y13
+	VPAND      constants_avx2<>+1984(SB), Y13, Y13
+	VCMPPS     $0x11, Y9, Y13, Y13
+	VMOVUPS    constants_avx2<>+1728(SB), Y14
+	VBLENDVPS  Y13, Y14, Y11, Y11
+	VMOVUPS    Y10, (BX)(DX*1)
+	VMOVUPS    Y12, (SI)(DX*1)
+	VMOVUPS    Y11, (DI)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -10968,7 +11120,7 @@ rest:
 	JEQ        done
 	MOVQ       80(AX), AX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y9
+	VMOVUPS    (CX), Y10
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(R10)(DX*1)
 	PREFETCHT0 2048(R11)(DX*1)
@@ -10976,15 +11128,15 @@ rest:
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
-	VMASKMOVPS (R9)(DX*1), Y9, Y10
-	VMASKMOVPS (R10)(DX*1), Y9, Y11
-	VMULPS     Y10, Y0, Y0
-	VADDPS     Y0, Y11, Y0
-	VMASKMOVPS (R11)(DX*1), Y9, Y11
-	VMULPS     Y11, Y1, Y1
+	VMASKMOVPS (R9)(DX*1), Y10, Y11
+	VMASKMOVPS (R10)(DX*1), Y10, Y12
+	VMULPS     Y11, Y0, Y0
+	VADDPS     Y0, Y12, Y0
+	VMASKMOVPS (R11)(DX*1), Y10, Y12
+	VMULPS     Y12, Y1, Y1
 	VMULPS     Y0, Y2, Y2
 	VADDPS     Y2, Y1, Y1
-	VMASKMOVPS (R8)(DX*1), Y9, Y2
+	VMASKMOVPS (R8)(DX*1), Y10, Y2
 	VMULPS     Y2, Y3, Y2
 	VMULPS     Y0, Y0, Y0
 	VMULPS     Y0, Y4, Y0
@@ -10992,11 +11144,21 @@ rest:
 	VSQRTPS    Y0, Y2
 	VMULPS     Y5, Y2, Y2
 	VADDPS     Y6, Y2, Y2
-	VMULPS     Y10, Y7, Y3
+	VMULPS     Y11, Y7, Y3
 	VMULPS     Y1, Y8, Y4
 	VDIVPS     Y2, Y4, Y2
 	VSUBPS     Y2, Y3, Y2
-	VMOVMSKPS  Y9, AX
+	VMOVUPS    Y1, Y3
+	VPAND      constants_avx2<>+1984(SB), Y3, Y3
+	VCMPPS     $0x11, Y9, Y3, Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y4
+	VBLENDVPS  Y3, Y4, Y1, Y1
+	VMOVUPS    Y0, Y3
+	VPAND      constants_avx2<>+1984(SB), Y3, Y3
+	VCMPPS     $0x11, Y9, Y3, Y3
+	VMOVUPS    constants_avx2<>+1728(SB), Y4
+	VBLENDVPS  Y3, Y4, Y0, Y0
+	VMOVMSKPS  Y10, AX
 	LEAQ       (BX)(DX*1), CX
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
@@ -11024,7 +11186,7 @@ part272One:
 	VMOVSS X2, (CX)
 
 part272None:
-	VMOVMSKPS Y9, AX
+	VMOVMSKPS Y10, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
@@ -11052,7 +11214,7 @@ part273One:
 	VMOVSS X1, (CX)
 
 part273None:
-	VMOVMSKPS Y9, AX
+	VMOVMSKPS Y10, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
@@ -11080,6 +11242,80 @@ part274One:
 	VMOVSS X0, (CX)
 
 part274None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecFlush_avx2(p *vector)
+// Requires: AVX, AVX2, MMX+, POPCNT
+TEXT ·vecFlush_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	VBROADCASTSS 160(AX), Y0
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMOVUPS    (SI)(DX*1), Y1
+	VMOVUPS    Y1, Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VCMPPS     $0x11, Y0, Y2, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y2, Y3, Y1, Y1
+	VMOVUPS    Y1, (BX)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y1
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	VMASKMOVPS (SI)(DX*1), Y1, Y2
+	VMOVUPS    Y2, Y3
+	VPAND      constants_avx2<>+1984(SB), Y3, Y3
+	VCMPPS     $0x11, Y0, Y3, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y0, Y3, Y2, Y0
+	VMOVMSKPS  Y1, AX
+	LEAQ       (BX)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part275Four
+	VMOVUPS    Y0, (CX)
+
+part275Four:
+	TESTL      $0x00000004, AX
+	JEQ        part275Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part275Two:
+	TESTL     $0x00000002, AX
+	JEQ       part275One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part275One:
+	TESTL  $0x00000001, AX
+	JEQ    part275None
+	VMOVSS X0, (CX)
+
+part275None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11134,29 +11370,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part275Four
+	JEQ        part276Four
 	VMOVUPS    Y0, (CX)
 
-part275Four:
+part276Four:
 	TESTL      $0x00000004, AX
-	JEQ        part275Two
+	JEQ        part276Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part275Two:
+part276Two:
 	TESTL     $0x00000002, AX
-	JEQ       part275One
+	JEQ       part276One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part275One:
+part276One:
 	TESTL  $0x00000001, AX
-	JEQ    part275None
+	JEQ    part276None
 	VMOVSS X0, (CX)
 
-part275None:
+part276None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11207,29 +11443,29 @@ rest:
 	VMOVAPS     Y3, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part276Four
+	JEQ         part277Four
 	VMOVUPS     Y0, (CX)
 
-part276Four:
+part277Four:
 	TESTL      $0x00000004, AX
-	JEQ        part276Two
+	JEQ        part277Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part276Two:
+part277Two:
 	TESTL     $0x00000002, AX
-	JEQ       part276One
+	JEQ       part277One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part276One:
+part277One:
 	TESTL  $0x00000001, AX
-	JEQ    part276None
+	JEQ    part277None
 	VMOVSS X0, (CX)
 
-part276None:
+part277None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11365,57 +11601,57 @@ rest:
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part277Four
+	JEQ          part278Four
 	VMOVUPS      Y1, (CX)
-
-part277Four:
-	TESTL      $0x00000004, AX
-	JEQ        part277Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part277Two:
-	TESTL     $0x00000002, AX
-	JEQ       part277One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part277One:
-	TESTL  $0x00000001, AX
-	JEQ    part277None
-	VMOVSS X1, (CX)
-
-part277None:
-	VMOVMSKPS Y2, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part278Four
-	VMOVUPS   Y0, (CX)
 
 part278Four:
 	TESTL      $0x00000004, AX
 	JEQ        part278Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part278Two:
 	TESTL     $0x00000002, AX
 	JEQ       part278One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part278One:
 	TESTL  $0x00000001, AX
 	JEQ    part278None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part278None:
+	VMOVMSKPS Y2, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part279Four
+	VMOVUPS   Y0, (CX)
+
+part279Four:
+	TESTL      $0x00000004, AX
+	JEQ        part279Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part279Two:
+	TESTL     $0x00000002, AX
+	JEQ       part279One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part279One:
+	TESTL  $0x00000001, AX
+	JEQ    part279None
+	VMOVSS X0, (CX)
+
+part279None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11671,57 +11907,57 @@ rest:
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part279Four
+	JEQ          part280Four
 	VMOVUPS      Y1, (CX)
-
-part279Four:
-	TESTL      $0x00000004, AX
-	JEQ        part279Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part279Two:
-	TESTL     $0x00000002, AX
-	JEQ       part279One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part279One:
-	TESTL  $0x00000001, AX
-	JEQ    part279None
-	VMOVSS X1, (CX)
-
-part279None:
-	VMOVMSKPS Y2, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part280Four
-	VMOVUPS   Y0, (CX)
 
 part280Four:
 	TESTL      $0x00000004, AX
 	JEQ        part280Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part280Two:
 	TESTL     $0x00000002, AX
 	JEQ       part280One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part280One:
 	TESTL  $0x00000001, AX
 	JEQ    part280None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part280None:
+	VMOVMSKPS Y2, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part281Four
+	VMOVUPS   Y0, (CX)
+
+part281Four:
+	TESTL      $0x00000004, AX
+	JEQ        part281Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part281Two:
+	TESTL     $0x00000002, AX
+	JEQ       part281One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part281One:
+	TESTL  $0x00000001, AX
+	JEQ    part281None
+	VMOVSS X0, (CX)
+
+part281None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -11845,36 +12081,8 @@ rest:
 	VMOVAPS      Y0, Y0
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part281Four
+	JEQ          part282Four
 	VMOVUPS      Y0, (CX)
-
-part281Four:
-	TESTL      $0x00000004, AX
-	JEQ        part281Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part281Two:
-	TESTL     $0x00000002, AX
-	JEQ       part281One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part281One:
-	TESTL  $0x00000001, AX
-	JEQ    part281None
-	VMOVSS X0, (CX)
-
-part281None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(BX)(DX*2), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part282Four
-	VMOVUPS   Y0, (CX)
 
 part282Four:
 	TESTL      $0x00000004, AX
@@ -11896,6 +12104,34 @@ part282One:
 	VMOVSS X0, (CX)
 
 part282None:
+	VMOVMSKPS Y4, AX
+	LEAQ      32(BX)(DX*2), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part283Four
+	VMOVUPS   Y0, (CX)
+
+part283Four:
+	TESTL      $0x00000004, AX
+	JEQ        part283Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part283Two:
+	TESTL     $0x00000002, AX
+	JEQ       part283One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part283One:
+	TESTL  $0x00000001, AX
+	JEQ    part283None
+	VMOVSS X0, (CX)
+
+part283None:
 	VUNPCKLPS  Y1, Y7, Y0
 	VUNPCKHPS  Y1, Y7, Y2
 	VPERM2F128 $0x20, Y2, Y0, Y1
@@ -11905,57 +12141,57 @@ part282None:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part283Four
+	JEQ        part284Four
 	VMOVUPS    Y1, (CX)
-
-part283Four:
-	TESTL      $0x00000004, AX
-	JEQ        part283Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part283Two:
-	TESTL     $0x00000002, AX
-	JEQ       part283One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part283One:
-	TESTL  $0x00000001, AX
-	JEQ    part283None
-	VMOVSS X1, (CX)
-
-part283None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(SI)(DX*2), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part284Four
-	VMOVUPS   Y0, (CX)
 
 part284Four:
 	TESTL      $0x00000004, AX
 	JEQ        part284Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part284Two:
 	TESTL     $0x00000002, AX
 	JEQ       part284One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part284One:
 	TESTL  $0x00000001, AX
 	JEQ    part284None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part284None:
+	VMOVMSKPS Y4, AX
+	LEAQ      32(SI)(DX*2), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part285Four
+	VMOVUPS   Y0, (CX)
+
+part285Four:
+	TESTL      $0x00000004, AX
+	JEQ        part285Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part285Two:
+	TESTL     $0x00000002, AX
+	JEQ       part285One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part285One:
+	TESTL  $0x00000001, AX
+	JEQ    part285None
+	VMOVSS X0, (CX)
+
+part285None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12043,29 +12279,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part285Four
+	JEQ        part286Four
 	VMOVUPS    Y0, (CX)
 
-part285Four:
+part286Four:
 	TESTL      $0x00000004, AX
-	JEQ        part285Two
+	JEQ        part286Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part285Two:
+part286Two:
 	TESTL     $0x00000002, AX
-	JEQ       part285One
+	JEQ       part286One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part285One:
+part286One:
 	TESTL  $0x00000001, AX
-	JEQ    part285None
+	JEQ    part286None
 	VMOVSS X0, (CX)
 
-part285None:
+part286None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12134,57 +12370,57 @@ rest:
 	VMOVAPS    Y3, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part286Four
+	JEQ        part287Four
 	VMOVUPS    Y2, (CX)
-
-part286Four:
-	TESTL      $0x00000004, AX
-	JEQ        part286Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part286Two:
-	TESTL     $0x00000002, AX
-	JEQ       part286One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part286One:
-	TESTL  $0x00000001, AX
-	JEQ    part286None
-	VMOVSS X2, (CX)
-
-part286None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y1, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part287Four
-	VMOVUPS   Y0, (CX)
 
 part287Four:
 	TESTL      $0x00000004, AX
 	JEQ        part287Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part287Two:
 	TESTL     $0x00000002, AX
 	JEQ       part287One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part287One:
 	TESTL  $0x00000001, AX
 	JEQ    part287None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part287None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part288Four
+	VMOVUPS   Y0, (CX)
+
+part288Four:
+	TESTL      $0x00000004, AX
+	JEQ        part288Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part288Two:
+	TESTL     $0x00000002, AX
+	JEQ       part288One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part288One:
+	TESTL  $0x00000001, AX
+	JEQ    part288None
+	VMOVSS X0, (CX)
+
+part288None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12253,36 +12489,8 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part288Four
+	JEQ        part289Four
 	VMOVUPS    Y0, (CX)
-
-part288Four:
-	TESTL      $0x00000004, AX
-	JEQ        part288Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part288Two:
-	TESTL     $0x00000002, AX
-	JEQ       part288One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part288One:
-	TESTL  $0x00000001, AX
-	JEQ    part288None
-	VMOVSS X0, (CX)
-
-part288None:
-	VMOVMSKPS Y2, AX
-	LEAQ      32(BX)(DX*2), CX
-	VMOVAPS   Y3, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part289Four
-	VMOVUPS   Y0, (CX)
 
 part289Four:
 	TESTL      $0x00000004, AX
@@ -12304,6 +12512,34 @@ part289One:
 	VMOVSS X0, (CX)
 
 part289None:
+	VMOVMSKPS Y2, AX
+	LEAQ      32(BX)(DX*2), CX
+	VMOVAPS   Y3, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part290Four
+	VMOVUPS   Y0, (CX)
+
+part290Four:
+	TESTL      $0x00000004, AX
+	JEQ        part290Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part290Two:
+	TESTL     $0x00000002, AX
+	JEQ       part290One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part290One:
+	TESTL  $0x00000001, AX
+	JEQ    part290None
+	VMOVSS X0, (CX)
+
+part290None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12371,36 +12607,8 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part290Four
+	JEQ        part291Four
 	VMOVUPS    Y0, (CX)
-
-part290Four:
-	TESTL      $0x00000004, AX
-	JEQ        part290Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part290Two:
-	TESTL     $0x00000002, AX
-	JEQ       part290One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part290One:
-	TESTL  $0x00000001, AX
-	JEQ    part290None
-	VMOVSS X0, (CX)
-
-part290None:
-	VMOVMSKPS Y2, AX
-	LEAQ      32(BX)(DX*2), CX
-	VMOVAPS   Y3, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part291Four
-	VMOVUPS   Y0, (CX)
 
 part291Four:
 	TESTL      $0x00000004, AX
@@ -12422,6 +12630,34 @@ part291One:
 	VMOVSS X0, (CX)
 
 part291None:
+	VMOVMSKPS Y2, AX
+	LEAQ      32(BX)(DX*2), CX
+	VMOVAPS   Y3, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part292Four
+	VMOVUPS   Y0, (CX)
+
+part292Four:
+	TESTL      $0x00000004, AX
+	JEQ        part292Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part292Two:
+	TESTL     $0x00000002, AX
+	JEQ       part292One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part292One:
+	TESTL  $0x00000001, AX
+	JEQ    part292None
+	VMOVSS X0, (CX)
+
+part292None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -12822,36 +13058,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part292Four
+	JEQ         part293Four
 	VMOVUPS     Y1, (CX)
-
-part292Four:
-	TESTL      $0x00000004, AX
-	JEQ        part292Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part292Two:
-	TESTL     $0x00000002, AX
-	JEQ       part292One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part292One:
-	TESTL  $0x00000001, AX
-	JEQ    part292None
-	VMOVSS X1, (CX)
-
-part292None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part293Four
-	VMOVUPS   Y1, (CX)
 
 part293Four:
 	TESTL      $0x00000004, AX
@@ -12874,8 +13082,8 @@ part293One:
 
 part293None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part294Four
@@ -12902,8 +13110,8 @@ part294One:
 
 part294None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part295Four
@@ -12930,8 +13138,8 @@ part295One:
 
 part295None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y5, Y1
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part296Four
@@ -12958,8 +13166,8 @@ part296One:
 
 part296None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y6, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y5, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part297Four
@@ -12986,33 +13194,61 @@ part297One:
 
 part297None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y7, Y0
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y6, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part298Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part298Four:
 	TESTL      $0x00000004, AX
 	JEQ        part298Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part298Two:
 	TESTL     $0x00000002, AX
 	JEQ       part298One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part298One:
 	TESTL  $0x00000001, AX
 	JEQ    part298None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part298None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y7, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part299Four
+	VMOVUPS   Y0, (CX)
+
+part299Four:
+	TESTL      $0x00000004, AX
+	JEQ        part299Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part299Two:
+	TESTL     $0x00000002, AX
+	JEQ       part299One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part299One:
+	TESTL  $0x00000001, AX
+	JEQ    part299None
+	VMOVSS X0, (CX)
+
+part299None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -13145,36 +13381,8 @@ rest:
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part299Four
+	JEQ        part300Four
 	VMOVUPS    Y3, (CX)
-
-part299Four:
-	TESTL      $0x00000004, AX
-	JEQ        part299Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part299Two:
-	TESTL     $0x00000002, AX
-	JEQ       part299One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part299One:
-	TESTL  $0x00000001, AX
-	JEQ    part299None
-	VMOVSS X3, (CX)
-
-part299None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y6, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part300Four
-	VMOVUPS   Y3, (CX)
 
 part300Four:
 	TESTL      $0x00000004, AX
@@ -13197,8 +13405,8 @@ part300One:
 
 part300None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y5, Y3
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part301Four
@@ -13225,36 +13433,36 @@ part301One:
 
 part301None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y5, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part302Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y3, (CX)
 
 part302Four:
 	TESTL      $0x00000004, AX
 	JEQ        part302Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part302Two:
 	TESTL     $0x00000002, AX
 	JEQ       part302One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part302One:
 	TESTL  $0x00000001, AX
 	JEQ    part302None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part302None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y2, Y1
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part303Four
@@ -13280,35 +13488,63 @@ part303One:
 	VMOVSS X1, (CX)
 
 part303None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y2, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part304Four
+	VMOVUPS   Y1, (CX)
+
+part304Four:
+	TESTL      $0x00000004, AX
+	JEQ        part304Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part304Two:
+	TESTL     $0x00000002, AX
+	JEQ       part304One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part304One:
+	TESTL  $0x00000001, AX
+	JEQ    part304None
+	VMOVSS X1, (CX)
+
+part304None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y1
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part304Four
+	JEQ       part305Four
 	VMOVUPS   Y0, (CX)
 
-part304Four:
+part305Four:
 	TESTL      $0x00000004, AX
-	JEQ        part304Two
+	JEQ        part305Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part304Two:
+part305Two:
 	TESTL     $0x00000002, AX
-	JEQ       part304One
+	JEQ       part305One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part304One:
+part305One:
 	TESTL  $0x00000001, AX
-	JEQ    part304None
+	JEQ    part305None
 	VMOVSS X0, (CX)
 
-part304None:
+part305None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -13838,36 +14074,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part305Four
+	JEQ         part306Four
 	VMOVUPS     Y1, (CX)
-
-part305Four:
-	TESTL      $0x00000004, AX
-	JEQ        part305Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part305Two:
-	TESTL     $0x00000002, AX
-	JEQ       part305One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part305One:
-	TESTL  $0x00000001, AX
-	JEQ    part305None
-	VMOVSS X1, (CX)
-
-part305None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part306Four
-	VMOVUPS   Y1, (CX)
 
 part306Four:
 	TESTL      $0x00000004, AX
@@ -13890,8 +14098,8 @@ part306One:
 
 part306None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part307Four
@@ -13918,33 +14126,61 @@ part307One:
 
 part307None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y4, Y0
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part308Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part308Four:
 	TESTL      $0x00000004, AX
 	JEQ        part308Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part308Two:
 	TESTL     $0x00000002, AX
 	JEQ       part308One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part308One:
 	TESTL  $0x00000001, AX
 	JEQ    part308None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part308None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part309Four
+	VMOVUPS   Y0, (CX)
+
+part309Four:
+	TESTL      $0x00000004, AX
+	JEQ        part309Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part309Two:
+	TESTL     $0x00000002, AX
+	JEQ       part309One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part309One:
+	TESTL  $0x00000001, AX
+	JEQ    part309None
+	VMOVSS X0, (CX)
+
+part309None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14055,36 +14291,8 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part309Four
+	JEQ        part310Four
 	VMOVUPS    Y5, (CX)
-
-part309Four:
-	TESTL      $0x00000004, AX
-	JEQ        part309Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part309Two:
-	TESTL     $0x00000002, AX
-	JEQ       part309One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part309One:
-	TESTL  $0x00000001, AX
-	JEQ    part309None
-	VMOVSS X5, (CX)
-
-part309None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y3, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part310Four
-	VMOVUPS   Y5, (CX)
 
 part310Four:
 	TESTL      $0x00000004, AX
@@ -14107,8 +14315,8 @@ part310One:
 
 part310None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y8, Y5
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y3, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part311Four
@@ -14135,36 +14343,36 @@ part311One:
 
 part311None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y8, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part312Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part312Four:
 	TESTL      $0x00000004, AX
 	JEQ        part312Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part312Two:
 	TESTL     $0x00000002, AX
 	JEQ       part312One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part312One:
 	TESTL  $0x00000001, AX
 	JEQ    part312None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part312None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part313Four
@@ -14191,8 +14399,8 @@ part313One:
 
 part313None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part314Four
@@ -14219,33 +14427,61 @@ part314One:
 
 part314None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y2, Y0
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part315Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part315Four:
 	TESTL      $0x00000004, AX
 	JEQ        part315Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part315Two:
 	TESTL     $0x00000002, AX
 	JEQ       part315One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part315One:
 	TESTL  $0x00000001, AX
 	JEQ    part315None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part315None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part316Four
+	VMOVUPS   Y0, (CX)
+
+part316Four:
+	TESTL      $0x00000004, AX
+	JEQ        part316Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part316Two:
+	TESTL     $0x00000002, AX
+	JEQ       part316One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part316One:
+	TESTL  $0x00000001, AX
+	JEQ    part316None
+	VMOVSS X0, (CX)
+
+part316None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14402,37 +14638,8 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part316Four
+	JEQ        part317Four
 	VMOVUPS    Y0, (CX)
-
-part316Four:
-	TESTL      $0x00000004, AX
-	JEQ        part316Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part316Two:
-	TESTL     $0x00000002, AX
-	JEQ       part316One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part316One:
-	TESTL  $0x00000001, AX
-	JEQ    part316None
-	VMOVSS X0, (CX)
-
-part316None:
-	VMOVUPS   constants_avx2<>+1728(SB), Y0
-	VMOVMSKPS Y3, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part317Four
-	VMOVUPS   Y0, (CX)
 
 part317Four:
 	TESTL      $0x00000004, AX
@@ -14454,6 +14661,35 @@ part317One:
 	VMOVSS X0, (CX)
 
 part317None:
+	VMOVUPS   constants_avx2<>+1728(SB), Y0
+	VMOVMSKPS Y3, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part318Four
+	VMOVUPS   Y0, (CX)
+
+part318Four:
+	TESTL      $0x00000004, AX
+	JEQ        part318Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part318Two:
+	TESTL     $0x00000002, AX
+	JEQ       part318One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part318One:
+	TESTL  $0x00000001, AX
+	JEQ    part318None
+	VMOVSS X0, (CX)
+
+part318None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -14466,7 +14702,7 @@ TEXT ·vecRowsTopOfPairs_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 368(AX), BX
+	MOVQ 376(AX), BX
 	MOVQ 32(AX), SI
 	MOVQ 8(AX), DI
 	MOVQ 16(AX), R8
@@ -14618,17 +14854,17 @@ done:
 	VPMAXSD    Y1, Y0, Y0
 	VSHUFPS    $0xb1, Y0, Y0, Y1
 	VPMAXSD    Y1, Y0, Y0
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X0, (CX)(R10*4)
-	ADDQ       328(AX), SI
-	ADDQ       304(AX), DI
-	ADDQ       312(AX), R8
-	ADDQ       320(AX), R9
-	ADDQ       296(AX), R11
+	ADDQ       336(AX), SI
+	ADDQ       312(AX), DI
+	ADDQ       320(AX), R8
+	ADDQ       328(AX), R9
+	ADDQ       304(AX), R11
 	INCQ       R10
-	CMPQ       R10, 288(AX)
+	CMPQ       R10, 296(AX)
 	JLT        row
-	MOVQ       BX, 368(AX)
+	MOVQ       BX, 376(AX)
 	VZEROUPPER
 	RET
 
@@ -14638,7 +14874,7 @@ TEXT ·vecRowsTop_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 368(AX), BX
+	MOVQ 376(AX), BX
 	MOVQ 8(AX), SI
 	XORQ DI, DI
 	MOVQ CX, R8
@@ -14703,14 +14939,14 @@ done:
 	VPMAXSD    Y1, Y0, Y0
 	VSHUFPS    $0xb1, Y0, Y0, Y1
 	VPMAXSD    Y1, Y0, Y0
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X0, (CX)(DI*4)
-	ADDQ       304(AX), SI
-	ADDQ       296(AX), R8
+	ADDQ       312(AX), SI
+	ADDQ       304(AX), R8
 	INCQ       DI
-	CMPQ       DI, 288(AX)
+	CMPQ       DI, 296(AX)
 	JLT        row
-	MOVQ       BX, 368(AX)
+	MOVQ       BX, 376(AX)
 	VZEROUPPER
 	RET
 
@@ -14720,7 +14956,7 @@ TEXT ·vecRowsSquares_avx2(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 368(AX), BX
+	MOVQ 376(AX), BX
 	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
 	MOVQ 8(AX), R8
@@ -14782,42 +15018,42 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part318Four
+	JEQ        part319Four
 	VMOVUPS    Y0, (R13)
 
-part318Four:
+part319Four:
 	TESTL      $0x00000004, CX
-	JEQ        part318Two
+	JEQ        part319Two
 	VMOVUPS    X0, (R13)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R13
 
-part318Two:
+part319Two:
 	TESTL     $0x00000002, CX
-	JEQ       part318One
+	JEQ       part319One
 	VMOVLPS   X0, (R13)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R13
 
-part318One:
+part319One:
 	TESTL  $0x00000001, CX
-	JEQ    part318None
+	JEQ    part319None
 	VMOVSS X0, (R13)
 
-part318None:
+part319None:
 	ADDQ $0x00000020, DX
 
 done:
-	ADDQ 336(AX), SI
-	ADDQ 328(AX), DI
-	ADDQ 304(AX), R8
-	ADDQ 312(AX), R9
-	ADDQ 320(AX), R10
-	ADDQ 296(AX), R12
+	ADDQ 344(AX), SI
+	ADDQ 336(AX), DI
+	ADDQ 312(AX), R8
+	ADDQ 320(AX), R9
+	ADDQ 328(AX), R10
+	ADDQ 304(AX), R12
 	INCQ R11
-	CMPQ R11, 288(AX)
+	CMPQ R11, 296(AX)
 	JLT  row
-	MOVQ BX, 368(AX)
+	MOVQ BX, 376(AX)
 	VZEROUPPER
 	RET
 
@@ -14921,57 +15157,57 @@ rest:
 	VMOVAPS     Y2, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part319Four
+	JEQ         part320Four
 	VMOVUPS     Y1, (CX)
-
-part319Four:
-	TESTL      $0x00000004, AX
-	JEQ        part319Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part319Two:
-	TESTL     $0x00000002, AX
-	JEQ       part319One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part319One:
-	TESTL  $0x00000001, AX
-	JEQ    part319None
-	VMOVSS X1, (CX)
-
-part319None:
-	VMOVMSKPS Y3, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part320Four
-	VMOVUPS   Y0, (CX)
 
 part320Four:
 	TESTL      $0x00000004, AX
 	JEQ        part320Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part320Two:
 	TESTL     $0x00000002, AX
 	JEQ       part320One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part320One:
 	TESTL  $0x00000001, AX
 	JEQ    part320None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part320None:
+	VMOVMSKPS Y3, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part321Four
+	VMOVUPS   Y0, (CX)
+
+part321Four:
+	TESTL      $0x00000004, AX
+	JEQ        part321Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part321Two:
+	TESTL     $0x00000002, AX
+	JEQ       part321One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part321One:
+	TESTL  $0x00000001, AX
+	JEQ    part321None
+	VMOVSS X0, (CX)
+
+part321None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15096,36 +15332,8 @@ rest:
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part321Four
+	JEQ         part322Four
 	VMOVUPS     Y2, (CX)
-
-part321Four:
-	TESTL      $0x00000004, AX
-	JEQ        part321Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part321Two:
-	TESTL     $0x00000002, AX
-	JEQ       part321One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part321One:
-	TESTL  $0x00000001, AX
-	JEQ    part321None
-	VMOVSS X2, (CX)
-
-part321None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y2
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part322Four
-	VMOVUPS   Y2, (CX)
 
 part322Four:
 	TESTL      $0x00000004, AX
@@ -15148,61 +15356,89 @@ part322One:
 
 part322None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y8, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part323Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y2, (CX)
 
 part323Four:
 	TESTL      $0x00000004, AX
 	JEQ        part323Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part323Two:
 	TESTL     $0x00000002, AX
 	JEQ       part323One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part323One:
 	TESTL  $0x00000001, AX
 	JEQ    part323None
-	VMOVSS X1, (CX)
+	VMOVSS X2, (CX)
 
 part323None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part324Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part324Four:
 	TESTL      $0x00000004, AX
 	JEQ        part324Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part324Two:
 	TESTL     $0x00000002, AX
 	JEQ       part324One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part324One:
 	TESTL  $0x00000001, AX
 	JEQ    part324None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part324None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part325Four
+	VMOVUPS   Y0, (CX)
+
+part325Four:
+	TESTL      $0x00000004, AX
+	JEQ        part325Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part325Two:
+	TESTL     $0x00000002, AX
+	JEQ       part325One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part325One:
+	TESTL  $0x00000001, AX
+	JEQ    part325None
+	VMOVSS X0, (CX)
+
+part325None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15327,36 +15563,8 @@ rest:
 	VMOVAPS     Y6, Y2
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part325Four
+	JEQ         part326Four
 	VMOVUPS     Y2, (CX)
-
-part325Four:
-	TESTL      $0x00000004, AX
-	JEQ        part325Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part325Two:
-	TESTL     $0x00000002, AX
-	JEQ       part325One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part325One:
-	TESTL  $0x00000001, AX
-	JEQ    part325None
-	VMOVSS X2, (CX)
-
-part325None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y2
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part326Four
-	VMOVUPS   Y2, (CX)
 
 part326Four:
 	TESTL      $0x00000004, AX
@@ -15379,61 +15587,89 @@ part326One:
 
 part326None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y8, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part327Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y2, (CX)
 
 part327Four:
 	TESTL      $0x00000004, AX
 	JEQ        part327Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part327Two:
 	TESTL     $0x00000002, AX
 	JEQ       part327One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part327One:
 	TESTL  $0x00000001, AX
 	JEQ    part327None
-	VMOVSS X1, (CX)
+	VMOVSS X2, (CX)
 
 part327None:
 	VMOVMSKPS Y5, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part328Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part328Four:
 	TESTL      $0x00000004, AX
 	JEQ        part328Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part328Two:
 	TESTL     $0x00000002, AX
 	JEQ       part328One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part328One:
 	TESTL  $0x00000001, AX
 	JEQ    part328None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part328None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part329Four
+	VMOVUPS   Y0, (CX)
+
+part329Four:
+	TESTL      $0x00000004, AX
+	JEQ        part329Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part329Two:
+	TESTL     $0x00000002, AX
+	JEQ       part329One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part329One:
+	TESTL  $0x00000001, AX
+	JEQ    part329None
+	VMOVSS X0, (CX)
+
+part329None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15446,7 +15682,7 @@ TEXT ·vecRowsBytes_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         368(AX), BX
+	MOVQ         376(AX), BX
 	MOVQ         56(AX), SI
 	MOVQ         32(AX), DI
 	MOVQ         8(AX), R8
@@ -15458,7 +15694,7 @@ TEXT ·vecRowsBytes_avx2(SB), $0-8
 	MOVQ         CX, R12
 
 row:
-	MOVQ         344(AX), CX
+	MOVQ         352(AX), CX
 	VBROADCASTSS (CX)(R11*4), Y0
 	VMOVUPS      constants_avx2<>+1728(SB), Y2
 	VMOVUPS      constants_avx2<>+1728(SB), Y3
@@ -15620,29 +15856,29 @@ rest:
 	VMOVAPS     Y6, Y6
 	POPCNTL     R14, R14
 	TESTL       $0x00000008, R14
-	JEQ         part329Four
+	JEQ         part330Four
 	VMOVUPS     Y6, (R15)
 
-part329Four:
+part330Four:
 	TESTL      $0x00000004, R14
-	JEQ        part329Two
+	JEQ        part330Two
 	VMOVUPS    X6, (R15)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R15
 
-part329Two:
+part330Two:
 	TESTL     $0x00000002, R14
-	JEQ       part329One
+	JEQ       part330One
 	VMOVLPS   X6, (R15)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R15
 
-part329One:
+part330One:
 	TESTL  $0x00000001, R14
-	JEQ    part329None
+	JEQ    part330None
 	VMOVSS X6, (R15)
 
-part329None:
+part330None:
 	VMOVUPS     Y2, Y6
 	VADDPS      Y5, Y6, Y6
 	VBLENDVPS   Y4, Y6, Y2, Y2
@@ -15678,29 +15914,29 @@ part329None:
 	VMOVAPS     Y0, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part330Four
+	JEQ         part331Four
 	VMOVUPS     Y0, (R13)
 
-part330Four:
+part331Four:
 	TESTL      $0x00000004, CX
-	JEQ        part330Two
+	JEQ        part331Two
 	VMOVUPS    X0, (R13)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R13
 
-part330Two:
+part331Two:
 	TESTL     $0x00000002, CX
-	JEQ       part330One
+	JEQ       part331One
 	VMOVLPS   X0, (R13)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R13
 
-part330One:
+part331One:
 	TESTL  $0x00000001, CX
-	JEQ    part330None
+	JEQ    part331None
 	VMOVSS X0, (R13)
 
-part330None:
+part331None:
 	VMOVUPS   Y3, Y0
 	VADDPS    Y5, Y0, Y0
 	VBLENDVPS Y4, Y0, Y3, Y3
@@ -15714,18 +15950,18 @@ done:
 	VADDPS     Y0, Y2, Y2
 	VSHUFPS    $0xb1, Y2, Y2, Y0
 	VADDPS     Y0, Y2, Y2
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X2, (CX)(R11*4)
-	ADDQ       336(AX), SI
-	ADDQ       328(AX), DI
-	ADDQ       304(AX), R8
-	ADDQ       312(AX), R9
-	ADDQ       320(AX), R10
-	ADDQ       296(AX), R12
+	ADDQ       344(AX), SI
+	ADDQ       336(AX), DI
+	ADDQ       312(AX), R8
+	ADDQ       320(AX), R9
+	ADDQ       328(AX), R10
+	ADDQ       304(AX), R12
 	INCQ       R11
-	CMPQ       R11, 288(AX)
+	CMPQ       R11, 296(AX)
 	JLT        row
-	MOVQ       BX, 368(AX)
+	MOVQ       BX, 376(AX)
 	VZEROUPPER
 	RET
 
@@ -15834,57 +16070,57 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part331Four
+	JEQ         part332Four
 	VMOVUPS     Y1, (CX)
-
-part331Four:
-	TESTL      $0x00000004, AX
-	JEQ        part331Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part331Two:
-	TESTL     $0x00000002, AX
-	JEQ       part331One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part331One:
-	TESTL  $0x00000001, AX
-	JEQ    part331None
-	VMOVSS X1, (CX)
-
-part331None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part332Four
-	VMOVUPS   Y0, (CX)
 
 part332Four:
 	TESTL      $0x00000004, AX
 	JEQ        part332Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part332Two:
 	TESTL     $0x00000002, AX
 	JEQ       part332One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part332One:
 	TESTL  $0x00000001, AX
 	JEQ    part332None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part332None:
+	VMOVMSKPS Y5, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part333Four
+	VMOVUPS   Y0, (CX)
+
+part333Four:
+	TESTL      $0x00000004, AX
+	JEQ        part333Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part333Two:
+	TESTL     $0x00000002, AX
+	JEQ       part333One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part333One:
+	TESTL  $0x00000001, AX
+	JEQ    part333None
+	VMOVSS X0, (CX)
+
+part333None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -15907,9 +16143,9 @@ TEXT ·vecRowsScaleSums_avx2(SB), $0-8
 	MOVQ         CX, R10
 
 row:
-	MOVQ         344(AX), CX
-	VBROADCASTSS (CX)(R9*4), Y0
 	MOVQ         352(AX), CX
+	VBROADCASTSS (CX)(R9*4), Y0
+	MOVQ         360(AX), CX
 	VBROADCASTSS (CX)(R9*4), Y1
 	MOVQ         R10, CX
 	XORQ         DX, DX
@@ -15953,39 +16189,39 @@ rest:
 	VMOVAPS     Y3, Y0
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part333Four
+	JEQ         part334Four
 	VMOVUPS     Y0, (R11)
 
-part333Four:
+part334Four:
 	TESTL      $0x00000004, CX
-	JEQ        part333Two
+	JEQ        part334Two
 	VMOVUPS    X0, (R11)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R11
 
-part333Two:
+part334Two:
 	TESTL     $0x00000002, CX
-	JEQ       part333One
+	JEQ       part334One
 	VMOVLPS   X0, (R11)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R11
 
-part333One:
+part334One:
 	TESTL  $0x00000001, CX
-	JEQ    part333None
+	JEQ    part334None
 	VMOVSS X0, (R11)
 
-part333None:
+part334None:
 	ADDQ $0x00000020, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 312(AX), DI
-	ADDQ 320(AX), R8
-	ADDQ 296(AX), R10
+	ADDQ 344(AX), BX
+	ADDQ 312(AX), SI
+	ADDQ 320(AX), DI
+	ADDQ 328(AX), R8
+	ADDQ 304(AX), R10
 	INCQ R9
-	CMPQ R9, 288(AX)
+	CMPQ R9, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -16030,37 +16266,37 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part334Four
+	JEQ        part335Four
 	VMOVUPS    Y0, (R9)
 
-part334Four:
+part335Four:
 	TESTL      $0x00000004, CX
-	JEQ        part334Two
+	JEQ        part335Two
 	VMOVUPS    X0, (R9)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R9
 
-part334Two:
+part335Two:
 	TESTL     $0x00000002, CX
-	JEQ       part334One
+	JEQ       part335One
 	VMOVLPS   X0, (R9)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R9
 
-part334One:
+part335One:
 	TESTL  $0x00000001, CX
-	JEQ    part334None
+	JEQ    part335None
 	VMOVSS X0, (R9)
 
-part334None:
+part335None:
 	ADDQ $0x00000020, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 296(AX), R8
+	ADDQ 344(AX), BX
+	ADDQ 312(AX), SI
+	ADDQ 304(AX), R8
 	INCQ DI
-	CMPQ DI, 288(AX)
+	CMPQ DI, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -16081,9 +16317,9 @@ TEXT ·vecRowsQuantizeSums_avx2(SB), $0-8
 	MOVQ         CX, R9
 
 row:
-	MOVQ         344(AX), CX
-	VBROADCASTSS (CX)(R8*4), Y0
 	MOVQ         352(AX), CX
+	VBROADCASTSS (CX)(R8*4), Y0
+	MOVQ         360(AX), CX
 	VBROADCASTSS (CX)(R8*4), Y1
 	VMOVUPS      constants_avx2<>+1728(SB), Y3
 	VMOVUPS      constants_avx2<>+1728(SB), Y4
@@ -16191,29 +16427,29 @@ rest:
 	VMOVAPS    Y6, Y6
 	POPCNTL    R11, R11
 	TESTL      $0x00000008, R11
-	JEQ        part335Four
+	JEQ        part336Four
 	VMOVUPS    Y6, (R12)
 
-part335Four:
+part336Four:
 	TESTL      $0x00000004, R11
-	JEQ        part335Two
+	JEQ        part336Two
 	VMOVUPS    X6, (R12)
 	VPERM2F128 $0x11, Y6, Y6, Y6
 	ADDQ       $0x10, R12
 
-part335Two:
+part336Two:
 	TESTL     $0x00000002, R11
-	JEQ       part335One
+	JEQ       part336One
 	VMOVLPS   X6, (R12)
 	VPERMILPS $0x0e, Y6, Y6
 	ADDQ      $0x08, R12
 
-part335One:
+part336One:
 	TESTL  $0x00000001, R11
-	JEQ    part335None
+	JEQ    part336None
 	VMOVSS X6, (R12)
 
-part335None:
+part336None:
 	VMOVUPS    Y3, Y6
 	VPMAXSD    Y7, Y6, Y6
 	VBLENDVPS  Y5, Y6, Y3, Y3
@@ -16240,29 +16476,29 @@ part335None:
 	VMOVAPS    Y0, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part336Four
+	JEQ        part337Four
 	VMOVUPS    Y0, (R10)
 
-part336Four:
+part337Four:
 	TESTL      $0x00000004, CX
-	JEQ        part336Two
+	JEQ        part337Two
 	VMOVUPS    X0, (R10)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, R10
 
-part336Two:
+part337Two:
 	TESTL     $0x00000002, CX
-	JEQ       part336One
+	JEQ       part337One
 	VMOVLPS   X0, (R10)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, R10
 
-part336One:
+part337One:
 	TESTL  $0x00000001, CX
-	JEQ    part336None
+	JEQ    part337None
 	VMOVSS X0, (R10)
 
-part336None:
+part337None:
 	VMOVUPS   Y4, Y0
 	VPMAXSD   Y1, Y0, Y0
 	VBLENDVPS Y5, Y0, Y4, Y4
@@ -16276,14 +16512,14 @@ done:
 	VPMAXSD    Y0, Y3, Y3
 	VSHUFPS    $0xb1, Y3, Y3, Y0
 	VPMAXSD    Y0, Y3, Y3
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X3, (CX)(R8*4)
-	ADDQ       336(AX), BX
-	ADDQ       304(AX), SI
-	ADDQ       312(AX), DI
-	ADDQ       296(AX), R9
+	ADDQ       344(AX), BX
+	ADDQ       312(AX), SI
+	ADDQ       320(AX), DI
+	ADDQ       304(AX), R9
 	INCQ       R8
-	CMPQ       R8, 288(AX)
+	CMPQ       R8, 296(AX)
 	JLT        row
 	VZEROUPPER
 	RET
@@ -16373,36 +16609,8 @@ rest:
 	VMOVAPS    Y3, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part337Four
+	JEQ        part338Four
 	VMOVUPS    Y2, (CX)
-
-part337Four:
-	TESTL      $0x00000004, AX
-	JEQ        part337Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part337Two:
-	TESTL     $0x00000002, AX
-	JEQ       part337One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part337One:
-	TESTL  $0x00000001, AX
-	JEQ    part337None
-	VMOVSS X2, (CX)
-
-part337None:
-	VMOVMSKPS Y4, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y6, Y2
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part338Four
-	VMOVUPS   Y2, (CX)
 
 part338Four:
 	TESTL      $0x00000004, AX
@@ -16425,61 +16633,89 @@ part338One:
 
 part338None:
 	VMOVMSKPS Y4, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y6, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part339Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y2, (CX)
 
 part339Four:
 	TESTL      $0x00000004, AX
 	JEQ        part339Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part339Two:
 	TESTL     $0x00000002, AX
 	JEQ       part339One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part339One:
 	TESTL  $0x00000001, AX
 	JEQ    part339None
-	VMOVSS X1, (CX)
+	VMOVSS X2, (CX)
 
 part339None:
 	VMOVMSKPS Y4, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part340Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part340Four:
 	TESTL      $0x00000004, AX
 	JEQ        part340Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part340Two:
 	TESTL     $0x00000002, AX
 	JEQ       part340One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part340One:
 	TESTL  $0x00000001, AX
 	JEQ    part340None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part340None:
+	VMOVMSKPS Y4, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part341Four
+	VMOVUPS   Y0, (CX)
+
+part341Four:
+	TESTL      $0x00000004, AX
+	JEQ        part341Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part341Two:
+	TESTL     $0x00000002, AX
+	JEQ       part341One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part341One:
+	TESTL  $0x00000001, AX
+	JEQ    part341None
+	VMOVSS X0, (CX)
+
+part341None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16543,36 +16779,8 @@ rest:
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part341Four
+	JEQ        part342Four
 	VMOVUPS    Y3, (CX)
-
-part341Four:
-	TESTL      $0x00000004, AX
-	JEQ        part341Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part341Two:
-	TESTL     $0x00000002, AX
-	JEQ       part341One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part341One:
-	TESTL  $0x00000001, AX
-	JEQ    part341None
-	VMOVSS X3, (CX)
-
-part341None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y6, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part342Four
-	VMOVUPS   Y3, (CX)
 
 part342Four:
 	TESTL      $0x00000004, AX
@@ -16595,61 +16803,89 @@ part342One:
 
 part342None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y2, Y2
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part343Four
-	VMOVUPS   Y2, (CX)
+	VMOVUPS   Y3, (CX)
 
 part343Four:
 	TESTL      $0x00000004, AX
 	JEQ        part343Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part343Two:
 	TESTL     $0x00000002, AX
 	JEQ       part343One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part343One:
 	TESTL  $0x00000001, AX
 	JEQ    part343None
-	VMOVSS X2, (CX)
+	VMOVSS X3, (CX)
 
 part343None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y1, Y0
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y2, Y2
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part344Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y2, (CX)
 
 part344Four:
 	TESTL      $0x00000004, AX
 	JEQ        part344Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part344Two:
 	TESTL     $0x00000002, AX
 	JEQ       part344One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part344One:
 	TESTL  $0x00000001, AX
 	JEQ    part344None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part344None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part345Four
+	VMOVUPS   Y0, (CX)
+
+part345Four:
+	TESTL      $0x00000004, AX
+	JEQ        part345Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part345Two:
+	TESTL     $0x00000002, AX
+	JEQ       part345One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part345One:
+	TESTL  $0x00000001, AX
+	JEQ    part345None
+	VMOVSS X0, (CX)
+
+part345None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16807,57 +17043,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part345Four
+	JEQ        part346Four
 	VMOVUPS    Y1, (CX)
-
-part345Four:
-	TESTL      $0x00000004, AX
-	JEQ        part345Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part345Two:
-	TESTL     $0x00000002, AX
-	JEQ       part345One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part345One:
-	TESTL  $0x00000001, AX
-	JEQ    part345None
-	VMOVSS X1, (CX)
-
-part345None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part346Four
-	VMOVUPS   Y0, (CX)
 
 part346Four:
 	TESTL      $0x00000004, AX
 	JEQ        part346Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part346Two:
 	TESTL     $0x00000002, AX
 	JEQ       part346One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part346One:
 	TESTL  $0x00000001, AX
 	JEQ    part346None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part346None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part347Four
+	VMOVUPS   Y0, (CX)
+
+part347Four:
+	TESTL      $0x00000004, AX
+	JEQ        part347Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part347Two:
+	TESTL     $0x00000002, AX
+	JEQ       part347One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part347One:
+	TESTL  $0x00000001, AX
+	JEQ    part347None
+	VMOVSS X0, (CX)
+
+part347None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -16913,57 +17149,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part347Four
+	JEQ        part348Four
 	VMOVUPS    Y1, (CX)
-
-part347Four:
-	TESTL      $0x00000004, AX
-	JEQ        part347Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part347Two:
-	TESTL     $0x00000002, AX
-	JEQ       part347One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part347One:
-	TESTL  $0x00000001, AX
-	JEQ    part347None
-	VMOVSS X1, (CX)
-
-part347None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part348Four
-	VMOVUPS   Y0, (CX)
 
 part348Four:
 	TESTL      $0x00000004, AX
 	JEQ        part348Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part348Two:
 	TESTL     $0x00000002, AX
 	JEQ       part348One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part348One:
 	TESTL  $0x00000001, AX
 	JEQ    part348None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part348None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part349Four
+	VMOVUPS   Y0, (CX)
+
+part349Four:
+	TESTL      $0x00000004, AX
+	JEQ        part349Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part349Two:
+	TESTL     $0x00000002, AX
+	JEQ       part349One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part349One:
+	TESTL  $0x00000001, AX
+	JEQ    part349None
+	VMOVSS X0, (CX)
+
+part349None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17083,29 +17319,29 @@ rest:
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part349Four
+	JEQ         part350Four
 	VMOVUPS     Y0, (CX)
 
-part349Four:
+part350Four:
 	TESTL      $0x00000004, AX
-	JEQ        part349Two
+	JEQ        part350Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part349Two:
+part350Two:
 	TESTL     $0x00000002, AX
-	JEQ       part349One
+	JEQ       part350One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part349One:
+part350One:
 	TESTL  $0x00000001, AX
-	JEQ    part349None
+	JEQ    part350None
 	VMOVSS X0, (CX)
 
-part349None:
+part350None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17113,7 +17349,7 @@ done:
 	RET
 
 // func vecRMSProp_avx2(p *vector)
-// Requires: AVX, MMX+, POPCNT
+// Requires: AVX, AVX2, MMX+, POPCNT
 TEXT ·vecRMSProp_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -17125,82 +17361,40 @@ TEXT ·vecRMSProp_avx2(SB), $0-8
 	VBROADCASTSS 96(AX), Y0
 	VBROADCASTSS 104(AX), Y1
 	VBROADCASTSS 112(AX), Y2
-	VBROADCASTSS 128(AX), Y3
-	VBROADCASTSS 120(AX), Y4
-	VBROADCASTSS 88(AX), Y5
-	SUBQ         $0x10, CX
-	JLT          few
-
-abreast:
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	VMOVUPS    (SI)(DX*1), Y6
-	VMOVUPS    32(SI)(DX*1), Y7
-	VMOVUPS    (DI)(DX*1), Y8
-	VMOVUPS    32(DI)(DX*1), Y9
-	VMULPS     Y6, Y0, Y10
-	VMULPS     Y7, Y0, Y11
-	VADDPS     Y10, Y8, Y8
-	VADDPS     Y11, Y9, Y9
-	VMULPS     Y8, Y8, Y10
-	VMULPS     Y9, Y9, Y11
-	VMOVUPS    (R8)(DX*1), Y12
-	VMOVUPS    32(R8)(DX*1), Y13
-	VMULPS     Y12, Y1, Y12
-	VMULPS     Y13, Y1, Y13
-	VMULPS     Y10, Y2, Y10
-	VMULPS     Y11, Y2, Y11
-	VADDPS     Y10, Y12, Y10
-	VADDPS     Y11, Y13, Y11
-	VADDPS     Y3, Y10, Y12
-	VADDPS     Y3, Y11, Y13
-	VSQRTPS    Y12, Y12
-	VSQRTPS    Y13, Y13
-	VADDPS     Y4, Y12, Y12
-	VADDPS     Y4, Y13, Y13
-	VDIVPS     Y12, Y8, Y8
-	VDIVPS     Y13, Y9, Y9
-	VMULPS     Y8, Y5, Y8
-	VMULPS     Y9, Y5, Y9
-	VSUBPS     Y8, Y6, Y6
-	VSUBPS     Y9, Y7, Y7
-	VMOVUPS    Y10, (R8)(DX*1)
-	VMOVUPS    Y6, (BX)(DX*1)
-	VMOVUPS    Y11, 32(R8)(DX*1)
-	VMOVUPS    Y7, 32(BX)(DX*1)
-	ADDQ       $0x00000040, DX
-	SUBQ       $0x10, CX
-	JGE        abreast
-
-few:
-	ADDQ $0x10, CX
-	SUBQ $0x08, CX
-	JLT  rest
+	VBROADCASTSS 160(AX), Y3
+	VBROADCASTSS 128(AX), Y4
+	VBROADCASTSS 120(AX), Y5
+	VBROADCASTSS 88(AX), Y6
+	SUBQ         $0x08, CX
+	JLT          rest
 
 loop:
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
-	VMOVUPS    (SI)(DX*1), Y6
-	VMOVUPS    (DI)(DX*1), Y7
-	VMULPS     Y6, Y0, Y8
-	VADDPS     Y8, Y7, Y7
-	VMULPS     Y7, Y7, Y8
-	VMOVUPS    (R8)(DX*1), Y9
-	VMULPS     Y9, Y1, Y9
-	VMULPS     Y8, Y2, Y8
-	VADDPS     Y8, Y9, Y8
-	VADDPS     Y3, Y8, Y9
-	VSQRTPS    Y9, Y9
+	VMOVUPS    (SI)(DX*1), Y7
+	VMOVUPS    (DI)(DX*1), Y8
+	VMULPS     Y7, Y0, Y9
+	VADDPS     Y9, Y8, Y8
+	VMULPS     Y8, Y8, Y9
+	VMOVUPS    (R8)(DX*1), Y10
+	VMULPS     Y10, Y1, Y10
+	VMULPS     Y9, Y2, Y9
+	VADDPS     Y9, Y10, Y9
+	VMOVUPS    Y9, Y10
+	VPAND      constants_avx2<>+1984(SB), Y10, Y10
+	VCMPPS     $0x11, Y3, Y10, Y10
+	VMOVUPS    constants_avx2<>+1728(SB), Y11
+	VBLENDVPS  Y10, Y11, Y9, Y10
 	VADDPS     Y4, Y9, Y9
-	VDIVPS     Y9, Y7, Y7
-	VMULPS     Y7, Y5, Y7
-	VSUBPS     Y7, Y6, Y6
-	VMOVUPS    Y8, (R8)(DX*1)
-	VMOVUPS    Y6, (BX)(DX*1)
+	VSQRTPS    Y9, Y9
+	VADDPS     Y5, Y9, Y9
+	VDIVPS     Y9, Y8, Y8
+	VMULPS     Y8, Y6, Y8
+	VSUBPS     Y8, Y7, Y7
+	VMOVUPS    Y10, (R8)(DX*1)
+	VMOVUPS    Y7, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -17210,82 +17404,87 @@ rest:
 	JEQ        done
 	MOVQ       80(AX), AX
 	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y6
+	VMOVUPS    (CX), Y7
 	PREFETCHT0 2048(SI)(DX*1)
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
-	VMASKMOVPS (SI)(DX*1), Y6, Y7
-	VMASKMOVPS (DI)(DX*1), Y6, Y8
-	VMULPS     Y7, Y0, Y0
-	VADDPS     Y0, Y8, Y0
-	VMULPS     Y0, Y0, Y8
-	VMASKMOVPS (R8)(DX*1), Y6, Y9
-	VMULPS     Y9, Y1, Y1
-	VMULPS     Y8, Y2, Y2
+	VMASKMOVPS (SI)(DX*1), Y7, Y8
+	VMASKMOVPS (DI)(DX*1), Y7, Y9
+	VMULPS     Y8, Y0, Y0
+	VADDPS     Y0, Y9, Y0
+	VMULPS     Y0, Y0, Y9
+	VMASKMOVPS (R8)(DX*1), Y7, Y10
+	VMULPS     Y10, Y1, Y1
+	VMULPS     Y9, Y2, Y2
 	VADDPS     Y2, Y1, Y1
-	VADDPS     Y3, Y1, Y2
-	VSQRTPS    Y2, Y2
-	VADDPS     Y4, Y2, Y2
-	VDIVPS     Y2, Y0, Y0
-	VMULPS     Y0, Y5, Y0
-	VSUBPS     Y0, Y7, Y0
-	VMOVMSKPS  Y6, AX
+	VMOVUPS    Y1, Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VCMPPS     $0x11, Y3, Y2, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y2, Y3, Y1, Y2
+	VADDPS     Y4, Y1, Y1
+	VSQRTPS    Y1, Y1
+	VADDPS     Y5, Y1, Y1
+	VDIVPS     Y1, Y0, Y0
+	VMULPS     Y0, Y6, Y0
+	VSUBPS     Y0, Y8, Y0
+	VMOVMSKPS  Y7, AX
 	LEAQ       (R8)(DX*1), CX
-	VMOVAPS    Y1, Y1
+	VMOVAPS    Y2, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part350Four
+	JEQ        part351Four
 	VMOVUPS    Y1, (CX)
-
-part350Four:
-	TESTL      $0x00000004, AX
-	JEQ        part350Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part350Two:
-	TESTL     $0x00000002, AX
-	JEQ       part350One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part350One:
-	TESTL  $0x00000001, AX
-	JEQ    part350None
-	VMOVSS X1, (CX)
-
-part350None:
-	VMOVMSKPS Y6, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part351Four
-	VMOVUPS   Y0, (CX)
 
 part351Four:
 	TESTL      $0x00000004, AX
 	JEQ        part351Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part351Two:
 	TESTL     $0x00000002, AX
 	JEQ       part351One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part351One:
 	TESTL  $0x00000001, AX
 	JEQ    part351None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part351None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part352Four
+	VMOVUPS   Y0, (CX)
+
+part352Four:
+	TESTL      $0x00000004, AX
+	JEQ        part352Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part352Two:
+	TESTL     $0x00000002, AX
+	JEQ       part352One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part352One:
+	TESTL  $0x00000001, AX
+	JEQ    part352None
+	VMOVSS X0, (CX)
+
+part352None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -17293,7 +17492,7 @@ done:
 	RET
 
 // func vecRMSPropM_avx2(p *vector)
-// Requires: AVX, MMX+, POPCNT
+// Requires: AVX, AVX2, MMX+, POPCNT
 TEXT ·vecRMSPropM_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
@@ -17306,10 +17505,11 @@ TEXT ·vecRMSPropM_avx2(SB), $0-8
 	VBROADCASTSS 96(AX), Y0
 	VBROADCASTSS 104(AX), Y1
 	VBROADCASTSS 112(AX), Y2
-	VBROADCASTSS 128(AX), Y3
-	VBROADCASTSS 120(AX), Y4
-	VBROADCASTSS 136(AX), Y5
-	VBROADCASTSS 88(AX), Y6
+	VBROADCASTSS 160(AX), Y3
+	VBROADCASTSS 128(AX), Y4
+	VBROADCASTSS 120(AX), Y5
+	VBROADCASTSS 136(AX), Y6
+	VBROADCASTSS 88(AX), Y7
 	SUBQ         $0x08, CX
 	JLT          rest
 
@@ -17319,6 +17519,197 @@ loop:
 	PREFETCHT0 2048(R9)(DX*1)
 	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (DI)(DX*1), Y8
+	VMOVUPS    (R8)(DX*1), Y9
+	VMULPS     Y8, Y0, Y10
+	VADDPS     Y10, Y9, Y9
+	VMULPS     Y9, Y9, Y10
+	VMOVUPS    (R9)(DX*1), Y11
+	VMULPS     Y11, Y1, Y11
+	VMULPS     Y10, Y2, Y10
+	VADDPS     Y10, Y11, Y10
+	VMOVUPS    Y10, Y11
+	VPAND      constants_avx2<>+1984(SB), Y11, Y11
+	VCMPPS     $0x11, Y3, Y11, Y11
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VBLENDVPS  Y11, Y12, Y10, Y11
+	VADDPS     Y4, Y10, Y10
+	VSQRTPS    Y10, Y10
+	VADDPS     Y5, Y10, Y10
+	VDIVPS     Y10, Y9, Y9
+	VMOVUPS    (BX)(DX*1), Y10
+	VMULPS     Y10, Y6, Y10
+	VADDPS     Y9, Y10, Y9
+	VMOVUPS    Y9, Y10
+	VPAND      constants_avx2<>+1984(SB), Y10, Y10
+	VCMPPS     $0x11, Y3, Y10, Y10
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VBLENDVPS  Y10, Y12, Y9, Y10
+	VMULPS     Y9, Y7, Y9
+	VSUBPS     Y9, Y8, Y8
+	VMOVUPS    Y11, (R9)(DX*1)
+	VMOVUPS    Y10, (BX)(DX*1)
+	VMOVUPS    Y8, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y8
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (DI)(DX*1), Y8, Y9
+	VMASKMOVPS (R8)(DX*1), Y8, Y10
+	VMULPS     Y9, Y0, Y0
+	VADDPS     Y0, Y10, Y0
+	VMULPS     Y0, Y0, Y10
+	VMASKMOVPS (R9)(DX*1), Y8, Y11
+	VMULPS     Y11, Y1, Y1
+	VMULPS     Y10, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	VMOVUPS    Y1, Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VCMPPS     $0x11, Y3, Y2, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y10
+	VBLENDVPS  Y2, Y10, Y1, Y2
+	VADDPS     Y4, Y1, Y1
+	VSQRTPS    Y1, Y1
+	VADDPS     Y5, Y1, Y1
+	VDIVPS     Y1, Y0, Y0
+	VMASKMOVPS (BX)(DX*1), Y8, Y1
+	VMULPS     Y1, Y6, Y1
+	VADDPS     Y0, Y1, Y0
+	VMOVUPS    Y0, Y1
+	VPAND      constants_avx2<>+1984(SB), Y1, Y1
+	VCMPPS     $0x11, Y3, Y1, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y1, Y3, Y0, Y1
+	VMULPS     Y0, Y7, Y0
+	VSUBPS     Y0, Y9, Y0
+	VMOVMSKPS  Y8, AX
+	LEAQ       (R9)(DX*1), CX
+	VMOVAPS    Y2, Y2
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part353Four
+	VMOVUPS    Y2, (CX)
+
+part353Four:
+	TESTL      $0x00000004, AX
+	JEQ        part353Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part353Two:
+	TESTL     $0x00000002, AX
+	JEQ       part353One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part353One:
+	TESTL  $0x00000001, AX
+	JEQ    part353None
+	VMOVSS X2, (CX)
+
+part353None:
+	VMOVMSKPS Y8, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part354Four
+	VMOVUPS   Y1, (CX)
+
+part354Four:
+	TESTL      $0x00000004, AX
+	JEQ        part354Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part354Two:
+	TESTL     $0x00000002, AX
+	JEQ       part354One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part354One:
+	TESTL  $0x00000001, AX
+	JEQ    part354None
+	VMOVSS X1, (CX)
+
+part354None:
+	VMOVMSKPS Y8, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part355Four
+	VMOVUPS   Y0, (CX)
+
+part355Four:
+	TESTL      $0x00000004, AX
+	JEQ        part355Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part355Two:
+	TESTL     $0x00000002, AX
+	JEQ       part355One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part355One:
+	TESTL  $0x00000001, AX
+	JEQ    part355None
+	VMOVSS X0, (CX)
+
+part355None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecRMSPropC_avx2(p *vector)
+// Requires: AVX, AVX2, MMX+, POPCNT
+TEXT ·vecRMSPropC_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         32(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
+	VBROADCASTSS 96(AX), Y0
+	VBROADCASTSS 104(AX), Y1
+	VBROADCASTSS 112(AX), Y2
+	VBROADCASTSS 160(AX), Y3
+	VBROADCASTSS 128(AX), Y4
+	VBROADCASTSS 120(AX), Y5
+	VBROADCASTSS 88(AX), Y6
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
 	VMOVUPS    (DI)(DX*1), Y7
 	VMOVUPS    (R8)(DX*1), Y8
 	VMULPS     Y7, Y0, Y9
@@ -17328,18 +17719,33 @@ loop:
 	VMULPS     Y10, Y1, Y10
 	VMULPS     Y9, Y2, Y9
 	VADDPS     Y9, Y10, Y9
-	VADDPS     Y3, Y9, Y10
-	VSQRTPS    Y10, Y10
-	VADDPS     Y4, Y10, Y10
-	VDIVPS     Y10, Y8, Y8
-	VMOVUPS    (BX)(DX*1), Y10
-	VMULPS     Y10, Y5, Y10
-	VADDPS     Y8, Y10, Y8
-	VMULPS     Y8, Y6, Y10
-	VSUBPS     Y10, Y7, Y7
-	VMOVUPS    Y9, (R9)(DX*1)
-	VMOVUPS    Y8, (BX)(DX*1)
-	VMOVUPS    Y7, (SI)(DX*1)
+	VMOVUPS    Y9, Y10
+	VPAND      constants_avx2<>+1984(SB), Y10, Y10
+	VCMPPS     $0x11, Y3, Y10, Y10
+	VMOVUPS    constants_avx2<>+1728(SB), Y11
+	VBLENDVPS  Y10, Y11, Y9, Y10
+	VADDPS     Y4, Y9, Y9
+	VMOVUPS    (SI)(DX*1), Y11
+	VMULPS     Y11, Y1, Y11
+	VMULPS     Y8, Y2, Y12
+	VADDPS     Y12, Y11, Y11
+	VMOVUPS    Y11, Y12
+	VPAND      constants_avx2<>+1984(SB), Y12, Y12
+	VCMPPS     $0x11, Y3, Y12, Y12
+	VMOVUPS    constants_avx2<>+1728(SB), Y13
+	VBLENDVPS  Y12, Y13, Y11, Y12
+	VMULPS     Y11, Y11, Y11
+	VSUBPS     Y11, Y9, Y9
+	VMOVUPS    constants_avx2<>+1728(SB), Y11
+	VMAXPS     Y9, Y11, Y9
+	VSQRTPS    Y9, Y9
+	VADDPS     Y5, Y9, Y9
+	VDIVPS     Y9, Y8, Y8
+	VMULPS     Y8, Y6, Y8
+	VSUBPS     Y8, Y7, Y7
+	VMOVUPS    Y10, (R9)(DX*1)
+	VMOVUPS    Y12, (SI)(DX*1)
+	VMOVUPS    Y7, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
 	JGE        loop
@@ -17353,119 +17759,384 @@ rest:
 	PREFETCHT0 2048(DI)(DX*1)
 	PREFETCHT0 2048(R8)(DX*1)
 	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
 	PREFETCHT0 2048(SI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
 	VMASKMOVPS (DI)(DX*1), Y7, Y8
 	VMASKMOVPS (R8)(DX*1), Y7, Y9
 	VMULPS     Y8, Y0, Y0
 	VADDPS     Y0, Y9, Y0
 	VMULPS     Y0, Y0, Y9
 	VMASKMOVPS (R9)(DX*1), Y7, Y10
-	VMULPS     Y10, Y1, Y1
-	VMULPS     Y9, Y2, Y2
+	VMULPS     Y10, Y1, Y10
+	VMULPS     Y9, Y2, Y9
+	VADDPS     Y9, Y10, Y9
+	VMOVUPS    Y9, Y10
+	VPAND      constants_avx2<>+1984(SB), Y10, Y10
+	VCMPPS     $0x11, Y3, Y10, Y10
+	VMOVUPS    constants_avx2<>+1728(SB), Y11
+	VBLENDVPS  Y10, Y11, Y9, Y10
+	VADDPS     Y4, Y9, Y4
+	VMASKMOVPS (SI)(DX*1), Y7, Y9
+	VMULPS     Y9, Y1, Y1
+	VMULPS     Y0, Y2, Y2
 	VADDPS     Y2, Y1, Y1
-	VADDPS     Y3, Y1, Y2
-	VSQRTPS    Y2, Y2
-	VADDPS     Y4, Y2, Y2
-	VDIVPS     Y2, Y0, Y0
-	VMASKMOVPS (BX)(DX*1), Y7, Y2
-	VMULPS     Y2, Y5, Y2
-	VADDPS     Y0, Y2, Y0
-	VMULPS     Y0, Y6, Y2
-	VSUBPS     Y2, Y8, Y2
+	VMOVUPS    Y1, Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VCMPPS     $0x11, Y3, Y2, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y2, Y3, Y1, Y2
+	VMULPS     Y1, Y1, Y1
+	VSUBPS     Y1, Y4, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMAXPS     Y1, Y3, Y1
+	VSQRTPS    Y1, Y1
+	VADDPS     Y5, Y1, Y1
+	VDIVPS     Y1, Y0, Y0
+	VMULPS     Y0, Y6, Y0
+	VSUBPS     Y0, Y8, Y0
 	VMOVMSKPS  Y7, AX
 	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y1, Y1
+	VMOVAPS    Y10, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part352Four
+	JEQ        part356Four
 	VMOVUPS    Y1, (CX)
 
-part352Four:
+part356Four:
 	TESTL      $0x00000004, AX
-	JEQ        part352Two
+	JEQ        part356Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part352Two:
+part356Two:
 	TESTL     $0x00000002, AX
-	JEQ       part352One
+	JEQ       part356One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part352One:
+part356One:
 	TESTL  $0x00000001, AX
-	JEQ    part352None
+	JEQ    part356None
 	VMOVSS X1, (CX)
 
-part352None:
+part356None:
+	VMOVMSKPS Y7, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part357Four
+	VMOVUPS   Y1, (CX)
+
+part357Four:
+	TESTL      $0x00000004, AX
+	JEQ        part357Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part357Two:
+	TESTL     $0x00000002, AX
+	JEQ       part357One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part357One:
+	TESTL  $0x00000001, AX
+	JEQ    part357None
+	VMOVSS X1, (CX)
+
+part357None:
 	VMOVMSKPS Y7, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part353Four
+	JEQ       part358Four
 	VMOVUPS   Y0, (CX)
 
-part353Four:
+part358Four:
 	TESTL      $0x00000004, AX
-	JEQ        part353Two
+	JEQ        part358Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part353Two:
+part358Two:
 	TESTL     $0x00000002, AX
-	JEQ       part353One
+	JEQ       part358One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part353One:
+part358One:
 	TESTL  $0x00000001, AX
-	JEQ    part353None
+	JEQ    part358None
 	VMOVSS X0, (CX)
 
-part353None:
-	VMOVMSKPS Y7, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part354Four
-	VMOVUPS   Y0, (CX)
-
-part354Four:
-	TESTL      $0x00000004, AX
-	JEQ        part354Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part354Two:
-	TESTL     $0x00000002, AX
-	JEQ       part354One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part354One:
-	TESTL  $0x00000001, AX
-	JEQ    part354None
-	VMOVSS X0, (CX)
-
-part354None:
+part358None:
 	ADDQ $0x00000020, DX
 
 done:
 	VZEROUPPER
 	RET
 
-// func vecRMSPropC_avx2(p *vector)
-// Requires: AVX, MMX+, POPCNT
-TEXT ·vecRMSPropC_avx2(SB), $0-8
+// func vecRMSPropCM_avx2(p *vector)
+// Requires: AVX, AVX2, MMX+, POPCNT
+TEXT ·vecRMSPropCM_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         32(AX), DI
+	MOVQ         8(AX), R8
+	MOVQ         16(AX), R9
+	MOVQ         24(AX), R10
+	VBROADCASTSS 96(AX), Y0
+	VBROADCASTSS 104(AX), Y1
+	VBROADCASTSS 112(AX), Y2
+	VBROADCASTSS 160(AX), Y3
+	VBROADCASTSS 128(AX), Y4
+	VBROADCASTSS 120(AX), Y5
+	VBROADCASTSS 136(AX), Y6
+	VBROADCASTSS 88(AX), Y7
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMOVUPS    (R8)(DX*1), Y8
+	VMOVUPS    (R9)(DX*1), Y9
+	VMULPS     Y8, Y0, Y10
+	VADDPS     Y10, Y9, Y9
+	VMULPS     Y9, Y9, Y10
+	VMOVUPS    (R10)(DX*1), Y11
+	VMULPS     Y11, Y1, Y11
+	VMULPS     Y10, Y2, Y10
+	VADDPS     Y10, Y11, Y10
+	VMOVUPS    Y10, Y11
+	VPAND      constants_avx2<>+1984(SB), Y11, Y11
+	VCMPPS     $0x11, Y3, Y11, Y11
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VBLENDVPS  Y11, Y12, Y10, Y11
+	VADDPS     Y4, Y10, Y10
+	VMOVUPS    (DI)(DX*1), Y12
+	VMULPS     Y12, Y1, Y12
+	VMULPS     Y9, Y2, Y13
+	VADDPS     Y13, Y12, Y12
+	VMOVUPS    Y12, Y13
+	VPAND      constants_avx2<>+1984(SB), Y13, Y13
+	VCMPPS     $0x11, Y3, Y13, Y13
+	VMOVUPS    constants_avx2<>+1728(SB), Y14
+	VBLENDVPS  Y13, Y14, Y12, Y13
+	VMULPS     Y12, Y12, Y12
+	VSUBPS     Y12, Y10, Y10
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VMAXPS     Y10, Y12, Y10
+	VSQRTPS    Y10, Y10
+	VADDPS     Y5, Y10, Y10
+	VDIVPS     Y10, Y9, Y9
+	VMOVUPS    (BX)(DX*1), Y10
+	VMULPS     Y10, Y6, Y10
+	VADDPS     Y9, Y10, Y9
+	VMOVUPS    Y9, Y10
+	VPAND      constants_avx2<>+1984(SB), Y10, Y10
+	VCMPPS     $0x11, Y3, Y10, Y10
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VBLENDVPS  Y10, Y12, Y9, Y10
+	VMULPS     Y9, Y7, Y9
+	VSUBPS     Y9, Y8, Y8
+	VMOVUPS    Y11, (R10)(DX*1)
+	VMOVUPS    Y13, (DI)(DX*1)
+	VMOVUPS    Y10, (BX)(DX*1)
+	VMOVUPS    Y8, (SI)(DX*1)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y8
+	PREFETCHT0 2048(R8)(DX*1)
+	PREFETCHT0 2048(R9)(DX*1)
+	PREFETCHT0 2048(R10)(DX*1)
+	PREFETCHT0 2048(DI)(DX*1)
+	PREFETCHT0 2048(BX)(DX*1)
+	PREFETCHT0 2048(SI)(DX*1)
+	VMASKMOVPS (R8)(DX*1), Y8, Y9
+	VMASKMOVPS (R9)(DX*1), Y8, Y10
+	VMULPS     Y9, Y0, Y0
+	VADDPS     Y0, Y10, Y0
+	VMULPS     Y0, Y0, Y10
+	VMASKMOVPS (R10)(DX*1), Y8, Y11
+	VMULPS     Y11, Y1, Y11
+	VMULPS     Y10, Y2, Y10
+	VADDPS     Y10, Y11, Y10
+	VMOVUPS    Y10, Y11
+	VPAND      constants_avx2<>+1984(SB), Y11, Y11
+	VCMPPS     $0x11, Y3, Y11, Y11
+	VMOVUPS    constants_avx2<>+1728(SB), Y12
+	VBLENDVPS  Y11, Y12, Y10, Y11
+	VADDPS     Y4, Y10, Y4
+	VMASKMOVPS (DI)(DX*1), Y8, Y10
+	VMULPS     Y10, Y1, Y1
+	VMULPS     Y0, Y2, Y2
+	VADDPS     Y2, Y1, Y1
+	VMOVUPS    Y1, Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VCMPPS     $0x11, Y3, Y2, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y10
+	VBLENDVPS  Y2, Y10, Y1, Y2
+	VMULPS     Y1, Y1, Y1
+	VSUBPS     Y1, Y4, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y4
+	VMAXPS     Y1, Y4, Y1
+	VSQRTPS    Y1, Y1
+	VADDPS     Y5, Y1, Y1
+	VDIVPS     Y1, Y0, Y0
+	VMASKMOVPS (BX)(DX*1), Y8, Y1
+	VMULPS     Y1, Y6, Y1
+	VADDPS     Y0, Y1, Y0
+	VMOVUPS    Y0, Y1
+	VPAND      constants_avx2<>+1984(SB), Y1, Y1
+	VCMPPS     $0x11, Y3, Y1, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y1, Y3, Y0, Y1
+	VMULPS     Y0, Y7, Y0
+	VSUBPS     Y0, Y9, Y0
+	VMOVMSKPS  Y8, AX
+	LEAQ       (R10)(DX*1), CX
+	VMOVAPS    Y11, Y3
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part359Four
+	VMOVUPS    Y3, (CX)
+
+part359Four:
+	TESTL      $0x00000004, AX
+	JEQ        part359Two
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
+	ADDQ       $0x10, CX
+
+part359Two:
+	TESTL     $0x00000002, AX
+	JEQ       part359One
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
+	ADDQ      $0x08, CX
+
+part359One:
+	TESTL  $0x00000001, AX
+	JEQ    part359None
+	VMOVSS X3, (CX)
+
+part359None:
+	VMOVMSKPS Y8, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y2, Y2
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part360Four
+	VMOVUPS   Y2, (CX)
+
+part360Four:
+	TESTL      $0x00000004, AX
+	JEQ        part360Two
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
+	ADDQ       $0x10, CX
+
+part360Two:
+	TESTL     $0x00000002, AX
+	JEQ       part360One
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
+	ADDQ      $0x08, CX
+
+part360One:
+	TESTL  $0x00000001, AX
+	JEQ    part360None
+	VMOVSS X2, (CX)
+
+part360None:
+	VMOVMSKPS Y8, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part361Four
+	VMOVUPS   Y1, (CX)
+
+part361Four:
+	TESTL      $0x00000004, AX
+	JEQ        part361Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part361Two:
+	TESTL     $0x00000002, AX
+	JEQ       part361One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part361One:
+	TESTL  $0x00000001, AX
+	JEQ    part361None
+	VMOVSS X1, (CX)
+
+part361None:
+	VMOVMSKPS Y8, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part362Four
+	VMOVUPS   Y0, (CX)
+
+part362Four:
+	TESTL      $0x00000004, AX
+	JEQ        part362Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part362Two:
+	TESTL     $0x00000002, AX
+	JEQ       part362One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part362One:
+	TESTL  $0x00000001, AX
+	JEQ    part362None
+	VMOVSS X0, (CX)
+
+part362None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecAdadelta_avx2(p *vector)
+// Requires: AVX, AVX2, MMX+, POPCNT
+TEXT ·vecAdadelta_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
@@ -17477,7 +18148,7 @@ TEXT ·vecRMSPropC_avx2(SB), $0-8
 	VBROADCASTSS 96(AX), Y0
 	VBROADCASTSS 104(AX), Y1
 	VBROADCASTSS 112(AX), Y2
-	VBROADCASTSS 128(AX), Y3
+	VBROADCASTSS 160(AX), Y3
 	VBROADCASTSS 120(AX), Y4
 	VBROADCASTSS 88(AX), Y5
 	SUBQ         $0x08, CX
@@ -17498,22 +18169,30 @@ loop:
 	VMULPS     Y9, Y1, Y9
 	VMULPS     Y8, Y2, Y8
 	VADDPS     Y8, Y9, Y8
-	VADDPS     Y3, Y8, Y9
+	VMOVUPS    Y8, Y9
+	VPAND      constants_avx2<>+1984(SB), Y9, Y9
+	VCMPPS     $0x11, Y3, Y9, Y9
+	VMOVUPS    constants_avx2<>+1728(SB), Y10
+	VBLENDVPS  Y9, Y10, Y8, Y9
 	VMOVUPS    (SI)(DX*1), Y10
+	VADDPS     Y4, Y10, Y11
+	VADDPS     Y4, Y8, Y8
+	VDIVPS     Y8, Y11, Y8
+	VSQRTPS    Y8, Y8
+	VMULPS     Y8, Y7, Y7
+	VMULPS     Y7, Y7, Y8
 	VMULPS     Y10, Y1, Y10
-	VMULPS     Y7, Y2, Y11
-	VADDPS     Y11, Y10, Y10
-	VMULPS     Y10, Y10, Y11
-	VSUBPS     Y11, Y9, Y9
+	VMULPS     Y8, Y2, Y8
+	VADDPS     Y8, Y10, Y8
+	VMOVUPS    Y8, Y10
+	VPAND      constants_avx2<>+1984(SB), Y10, Y10
+	VCMPPS     $0x11, Y3, Y10, Y10
 	VMOVUPS    constants_avx2<>+1728(SB), Y11
-	VMAXPS     Y9, Y11, Y9
-	VSQRTPS    Y9, Y9
-	VADDPS     Y4, Y9, Y9
-	VDIVPS     Y9, Y7, Y7
+	VBLENDVPS  Y10, Y11, Y8, Y8
 	VMULPS     Y7, Y5, Y7
 	VSUBPS     Y7, Y6, Y6
-	VMOVUPS    Y8, (R9)(DX*1)
-	VMOVUPS    Y10, (SI)(DX*1)
+	VMOVUPS    Y9, (R9)(DX*1)
+	VMOVUPS    Y8, (SI)(DX*1)
 	VMOVUPS    Y6, (BX)(DX*1)
 	ADDQ       $0x00000020, DX
 	SUBQ       $0x08, CX
@@ -17539,498 +18218,112 @@ rest:
 	VMULPS     Y9, Y1, Y9
 	VMULPS     Y8, Y2, Y8
 	VADDPS     Y8, Y9, Y8
-	VADDPS     Y3, Y8, Y3
-	VMASKMOVPS (SI)(DX*1), Y6, Y9
-	VMULPS     Y9, Y1, Y1
-	VMULPS     Y0, Y2, Y2
+	VMOVUPS    Y8, Y9
+	VPAND      constants_avx2<>+1984(SB), Y9, Y9
+	VCMPPS     $0x11, Y3, Y9, Y9
+	VMOVUPS    constants_avx2<>+1728(SB), Y10
+	VBLENDVPS  Y9, Y10, Y8, Y9
+	VMASKMOVPS (SI)(DX*1), Y6, Y10
+	VADDPS     Y4, Y10, Y11
+	VADDPS     Y4, Y8, Y4
+	VDIVPS     Y4, Y11, Y4
+	VSQRTPS    Y4, Y4
+	VMULPS     Y4, Y0, Y0
+	VMULPS     Y0, Y0, Y4
+	VMULPS     Y10, Y1, Y1
+	VMULPS     Y4, Y2, Y2
 	VADDPS     Y2, Y1, Y1
-	VMULPS     Y1, Y1, Y2
-	VSUBPS     Y2, Y3, Y2
+	VMOVUPS    Y1, Y2
+	VPAND      constants_avx2<>+1984(SB), Y2, Y2
+	VCMPPS     $0x11, Y3, Y2, Y2
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VMAXPS     Y2, Y3, Y2
-	VSQRTPS    Y2, Y2
-	VADDPS     Y4, Y2, Y2
-	VDIVPS     Y2, Y0, Y0
+	VBLENDVPS  Y2, Y3, Y1, Y1
 	VMULPS     Y0, Y5, Y0
 	VSUBPS     Y0, Y7, Y0
 	VMOVMSKPS  Y6, AX
 	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y8, Y2
+	VMOVAPS    Y9, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part355Four
+	JEQ        part363Four
 	VMOVUPS    Y2, (CX)
-
-part355Four:
-	TESTL      $0x00000004, AX
-	JEQ        part355Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part355Two:
-	TESTL     $0x00000002, AX
-	JEQ       part355One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part355One:
-	TESTL  $0x00000001, AX
-	JEQ    part355None
-	VMOVSS X2, (CX)
-
-part355None:
-	VMOVMSKPS Y6, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part356Four
-	VMOVUPS   Y1, (CX)
-
-part356Four:
-	TESTL      $0x00000004, AX
-	JEQ        part356Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part356Two:
-	TESTL     $0x00000002, AX
-	JEQ       part356One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part356One:
-	TESTL  $0x00000001, AX
-	JEQ    part356None
-	VMOVSS X1, (CX)
-
-part356None:
-	VMOVMSKPS Y6, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part357Four
-	VMOVUPS   Y0, (CX)
-
-part357Four:
-	TESTL      $0x00000004, AX
-	JEQ        part357Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part357Two:
-	TESTL     $0x00000002, AX
-	JEQ       part357One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part357One:
-	TESTL  $0x00000001, AX
-	JEQ    part357None
-	VMOVSS X0, (CX)
-
-part357None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecRMSPropCM_avx2(p *vector)
-// Requires: AVX, MMX+, POPCNT
-TEXT ·vecRMSPropCM_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         40(AX), BX
-	MOVQ         56(AX), SI
-	MOVQ         32(AX), DI
-	MOVQ         8(AX), R8
-	MOVQ         16(AX), R9
-	MOVQ         24(AX), R10
-	VBROADCASTSS 96(AX), Y0
-	VBROADCASTSS 104(AX), Y1
-	VBROADCASTSS 112(AX), Y2
-	VBROADCASTSS 128(AX), Y3
-	VBROADCASTSS 120(AX), Y4
-	VBROADCASTSS 136(AX), Y5
-	VBROADCASTSS 88(AX), Y6
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (R8)(DX*1), Y7
-	VMOVUPS    (R9)(DX*1), Y8
-	VMULPS     Y7, Y0, Y9
-	VADDPS     Y9, Y8, Y8
-	VMULPS     Y8, Y8, Y9
-	VMOVUPS    (R10)(DX*1), Y10
-	VMULPS     Y10, Y1, Y10
-	VMULPS     Y9, Y2, Y9
-	VADDPS     Y9, Y10, Y9
-	VADDPS     Y3, Y9, Y10
-	VMOVUPS    (DI)(DX*1), Y11
-	VMULPS     Y11, Y1, Y11
-	VMULPS     Y8, Y2, Y12
-	VADDPS     Y12, Y11, Y11
-	VMULPS     Y11, Y11, Y12
-	VSUBPS     Y12, Y10, Y10
-	VMOVUPS    constants_avx2<>+1728(SB), Y12
-	VMAXPS     Y10, Y12, Y10
-	VSQRTPS    Y10, Y10
-	VADDPS     Y4, Y10, Y10
-	VDIVPS     Y10, Y8, Y8
-	VMOVUPS    (BX)(DX*1), Y10
-	VMULPS     Y10, Y5, Y10
-	VADDPS     Y8, Y10, Y8
-	VMULPS     Y8, Y6, Y10
-	VSUBPS     Y10, Y7, Y7
-	VMOVUPS    Y9, (R10)(DX*1)
-	VMOVUPS    Y11, (DI)(DX*1)
-	VMOVUPS    Y8, (BX)(DX*1)
-	VMOVUPS    Y7, (SI)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y7
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMASKMOVPS (R8)(DX*1), Y7, Y8
-	VMASKMOVPS (R9)(DX*1), Y7, Y9
-	VMULPS     Y8, Y0, Y0
-	VADDPS     Y0, Y9, Y0
-	VMULPS     Y0, Y0, Y9
-	VMASKMOVPS (R10)(DX*1), Y7, Y10
-	VMULPS     Y10, Y1, Y10
-	VMULPS     Y9, Y2, Y9
-	VADDPS     Y9, Y10, Y9
-	VADDPS     Y3, Y9, Y3
-	VMASKMOVPS (DI)(DX*1), Y7, Y10
-	VMULPS     Y10, Y1, Y1
-	VMULPS     Y0, Y2, Y2
-	VADDPS     Y2, Y1, Y1
-	VMULPS     Y1, Y1, Y2
-	VSUBPS     Y2, Y3, Y2
-	VMOVUPS    constants_avx2<>+1728(SB), Y3
-	VMAXPS     Y2, Y3, Y2
-	VSQRTPS    Y2, Y2
-	VADDPS     Y4, Y2, Y2
-	VDIVPS     Y2, Y0, Y0
-	VMASKMOVPS (BX)(DX*1), Y7, Y2
-	VMULPS     Y2, Y5, Y2
-	VADDPS     Y0, Y2, Y0
-	VMULPS     Y0, Y6, Y2
-	VSUBPS     Y2, Y8, Y2
-	VMOVMSKPS  Y7, AX
-	LEAQ       (R10)(DX*1), CX
-	VMOVAPS    Y9, Y3
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part358Four
-	VMOVUPS    Y3, (CX)
-
-part358Four:
-	TESTL      $0x00000004, AX
-	JEQ        part358Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part358Two:
-	TESTL     $0x00000002, AX
-	JEQ       part358One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part358One:
-	TESTL  $0x00000001, AX
-	JEQ    part358None
-	VMOVSS X3, (CX)
-
-part358None:
-	VMOVMSKPS Y7, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part359Four
-	VMOVUPS   Y1, (CX)
-
-part359Four:
-	TESTL      $0x00000004, AX
-	JEQ        part359Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part359Two:
-	TESTL     $0x00000002, AX
-	JEQ       part359One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part359One:
-	TESTL  $0x00000001, AX
-	JEQ    part359None
-	VMOVSS X1, (CX)
-
-part359None:
-	VMOVMSKPS Y7, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part360Four
-	VMOVUPS   Y0, (CX)
-
-part360Four:
-	TESTL      $0x00000004, AX
-	JEQ        part360Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part360Two:
-	TESTL     $0x00000002, AX
-	JEQ       part360One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part360One:
-	TESTL  $0x00000001, AX
-	JEQ    part360None
-	VMOVSS X0, (CX)
-
-part360None:
-	VMOVMSKPS Y7, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part361Four
-	VMOVUPS   Y0, (CX)
-
-part361Four:
-	TESTL      $0x00000004, AX
-	JEQ        part361Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part361Two:
-	TESTL     $0x00000002, AX
-	JEQ       part361One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part361One:
-	TESTL  $0x00000001, AX
-	JEQ    part361None
-	VMOVSS X0, (CX)
-
-part361None:
-	ADDQ $0x00000020, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecAdadelta_avx2(p *vector)
-// Requires: AVX, MMX+, POPCNT
-TEXT ·vecAdadelta_avx2(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         56(AX), BX
-	MOVQ         32(AX), SI
-	MOVQ         8(AX), DI
-	MOVQ         16(AX), R8
-	MOVQ         24(AX), R9
-	VBROADCASTSS 96(AX), Y0
-	VBROADCASTSS 104(AX), Y1
-	VBROADCASTSS 112(AX), Y2
-	VBROADCASTSS 120(AX), Y3
-	VBROADCASTSS 88(AX), Y4
-	SUBQ         $0x08, CX
-	JLT          rest
-
-loop:
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	VMOVUPS    (DI)(DX*1), Y5
-	VMOVUPS    (R8)(DX*1), Y6
-	VMULPS     Y5, Y0, Y7
-	VADDPS     Y7, Y6, Y6
-	VMULPS     Y6, Y6, Y7
-	VMOVUPS    (R9)(DX*1), Y8
-	VMULPS     Y8, Y1, Y8
-	VMULPS     Y7, Y2, Y7
-	VADDPS     Y7, Y8, Y7
-	VMOVUPS    (SI)(DX*1), Y8
-	VADDPS     Y3, Y8, Y9
-	VADDPS     Y3, Y7, Y10
-	VDIVPS     Y10, Y9, Y9
-	VSQRTPS    Y9, Y9
-	VMULPS     Y9, Y6, Y6
-	VMULPS     Y6, Y6, Y9
-	VMULPS     Y8, Y1, Y8
-	VMULPS     Y9, Y2, Y9
-	VADDPS     Y9, Y8, Y8
-	VMULPS     Y6, Y4, Y6
-	VSUBPS     Y6, Y5, Y5
-	VMOVUPS    Y7, (R9)(DX*1)
-	VMOVUPS    Y8, (SI)(DX*1)
-	VMOVUPS    Y5, (BX)(DX*1)
-	ADDQ       $0x00000020, DX
-	SUBQ       $0x08, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x08, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	VMOVUPS    (CX), Y5
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	VMASKMOVPS (DI)(DX*1), Y5, Y6
-	VMASKMOVPS (R8)(DX*1), Y5, Y7
-	VMULPS     Y6, Y0, Y0
-	VADDPS     Y0, Y7, Y0
-	VMULPS     Y0, Y0, Y7
-	VMASKMOVPS (R9)(DX*1), Y5, Y8
-	VMULPS     Y8, Y1, Y8
-	VMULPS     Y7, Y2, Y7
-	VADDPS     Y7, Y8, Y7
-	VMASKMOVPS (SI)(DX*1), Y5, Y8
-	VADDPS     Y3, Y8, Y9
-	VADDPS     Y3, Y7, Y3
-	VDIVPS     Y3, Y9, Y3
-	VSQRTPS    Y3, Y3
-	VMULPS     Y3, Y0, Y0
-	VMULPS     Y0, Y0, Y3
-	VMULPS     Y8, Y1, Y1
-	VMULPS     Y3, Y2, Y2
-	VADDPS     Y2, Y1, Y1
-	VMULPS     Y0, Y4, Y0
-	VSUBPS     Y0, Y6, Y0
-	VMOVMSKPS  Y5, AX
-	LEAQ       (R9)(DX*1), CX
-	VMOVAPS    Y7, Y2
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part362Four
-	VMOVUPS    Y2, (CX)
-
-part362Four:
-	TESTL      $0x00000004, AX
-	JEQ        part362Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part362Two:
-	TESTL     $0x00000002, AX
-	JEQ       part362One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part362One:
-	TESTL  $0x00000001, AX
-	JEQ    part362None
-	VMOVSS X2, (CX)
-
-part362None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part363Four
-	VMOVUPS   Y1, (CX)
 
 part363Four:
 	TESTL      $0x00000004, AX
 	JEQ        part363Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part363Two:
 	TESTL     $0x00000002, AX
 	JEQ       part363One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part363One:
 	TESTL  $0x00000001, AX
 	JEQ    part363None
-	VMOVSS X1, (CX)
+	VMOVSS X2, (CX)
 
 part363None:
-	VMOVMSKPS Y5, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y0, Y0
+	VMOVMSKPS Y6, AX
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part364Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part364Four:
 	TESTL      $0x00000004, AX
 	JEQ        part364Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part364Two:
 	TESTL     $0x00000002, AX
 	JEQ       part364One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part364One:
 	TESTL  $0x00000001, AX
 	JEQ    part364None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part364None:
+	VMOVMSKPS Y6, AX
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part365Four
+	VMOVUPS   Y0, (CX)
+
+part365Four:
+	TESTL      $0x00000004, AX
+	JEQ        part365Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part365Two:
+	TESTL     $0x00000002, AX
+	JEQ       part365One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part365One:
+	TESTL  $0x00000001, AX
+	JEQ    part365None
+	VMOVSS X0, (CX)
+
+part365None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -18204,29 +18497,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part365Four
+	JEQ        part366Four
 	VMOVUPS    Y0, (CX)
 
-part365Four:
+part366Four:
 	TESTL      $0x00000004, AX
-	JEQ        part365Two
+	JEQ        part366Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part365Two:
+part366Two:
 	TESTL     $0x00000002, AX
-	JEQ       part365One
+	JEQ       part366One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part365One:
+part366One:
 	TESTL  $0x00000001, AX
-	JEQ    part365None
+	JEQ    part366None
 	VMOVSS X0, (CX)
 
-part365None:
+part366None:
 done:
 	VZEROUPPER
 	RET
@@ -18369,29 +18662,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part366Four
+	JEQ        part367Four
 	VMOVUPS    Y0, (CX)
 
-part366Four:
+part367Four:
 	TESTL      $0x00000004, AX
-	JEQ        part366Two
+	JEQ        part367Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part366Two:
+part367Two:
 	TESTL     $0x00000002, AX
-	JEQ       part366One
+	JEQ       part367One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part366One:
+part367One:
 	TESTL  $0x00000001, AX
-	JEQ    part366None
+	JEQ    part367None
 	VMOVSS X0, (CX)
 
-part366None:
+part367None:
 done:
 	VZEROUPPER
 	RET

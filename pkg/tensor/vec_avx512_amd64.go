@@ -278,6 +278,9 @@ func vecNesterov_avx512(p *vector)
 func vecAdam_avx512(p *vector)
 
 //go:noescape
+func vecFlush_avx512(p *vector)
+
+//go:noescape
 func vecKeep_avx512(p *vector)
 
 //go:noescape
@@ -491,6 +494,7 @@ func vectors_avx512() vectors {
 		opMomentum:          vecMomentum_avx512,
 		opNesterov:          vecNesterov_avx512,
 		opAdam:              vecAdam_avx512,
+		opFlush:             vecFlush_avx512,
 		opKeep:              vecKeep_avx512,
 		opUniform:           vecUniform_avx512,
 		opMaxPool:           vecMaxPool_avx512,

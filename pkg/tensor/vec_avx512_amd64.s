@@ -565,42 +565,42 @@ loop:
 	VMULPS.BCST      constants_avx512<>+896(SB), Z0, Z1
 	VBLENDMPS        Z1, Z0, K1, Z2
 	VPADDD.BCST      constants_avx512<>+960(SB), Z2, Z1
-	VPSRLD           $0x17, Z1, Z14
-	VPSUBD.BCST      constants_avx512<>+1024(SB), Z14, Z14
-	VCVTDQ2PS        Z14, Z14
-	VSUBPS.BCST      constants_avx512<>+1088(SB), Z14, Z15
-	VBLENDMPS        Z15, Z14, K1, Z3
+	VPSRLD           $0x17, Z1, Z10
+	VPSUBD.BCST      constants_avx512<>+1024(SB), Z10, Z10
+	VCVTDQ2PS        Z10, Z10
+	VSUBPS.BCST      constants_avx512<>+1088(SB), Z10, Z11
+	VBLENDMPS        Z11, Z10, K1, Z3
 	VPANDD.BCST      constants_avx512<>+1152(SB), Z1, Z1
 	VPADDD.BCST      constants_avx512<>+1216(SB), Z1, Z1
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VADDPS.BCST      constants_avx512<>+1280(SB), Z1, Z14
-	VDIVPS           Z14, Z1, Z14
-	VMULPS           Z14, Z14, Z15
-	VBROADCASTSS     constants_avx512<>+1344(SB), Z16
-	VFMADD231PS.BCST constants_avx512<>+1408(SB), Z15, Z16
-	VFMADD213PS.BCST constants_avx512<>+1472(SB), Z15, Z16
-	VFMADD213PS.BCST constants_avx512<>+1536(SB), Z15, Z16
-	VMULPS           Z15, Z16, Z15
-	VMULPS.BCST      constants_avx512<>+704(SB), Z1, Z16
-	VMULPS           Z1, Z16, Z16
-	VADDPS           Z15, Z16, Z15
-	VMULPS           Z15, Z14, Z14
-	VFMADD231PS.BCST constants_avx512<>+1600(SB), Z3, Z14
-	VSUBPS           Z14, Z16, Z14
-	VSUBPS           Z14, Z1, Z1
+	VADDPS.BCST      constants_avx512<>+1280(SB), Z1, Z10
+	VDIVPS           Z10, Z1, Z10
+	VMULPS           Z10, Z10, Z11
+	VBROADCASTSS     constants_avx512<>+1344(SB), Z12
+	VFMADD231PS.BCST constants_avx512<>+1408(SB), Z11, Z12
+	VFMADD213PS.BCST constants_avx512<>+1472(SB), Z11, Z12
+	VFMADD213PS.BCST constants_avx512<>+1536(SB), Z11, Z12
+	VMULPS           Z11, Z12, Z11
+	VMULPS.BCST      constants_avx512<>+704(SB), Z1, Z12
+	VMULPS           Z1, Z12, Z12
+	VADDPS           Z11, Z12, Z11
+	VMULPS           Z11, Z10, Z10
+	VFMADD231PS.BCST constants_avx512<>+1600(SB), Z3, Z10
+	VSUBPS           Z10, Z12, Z10
+	VSUBPS           Z10, Z1, Z1
 	VFMADD231PS.BCST constants_avx512<>+1664(SB), Z3, Z1
 	VCMPPS.BCST      $0x11, constants_avx512<>+1728(SB), Z0, K1
-	VBROADCASTSS     constants_avx512<>+1792(SB), Z14
-	VBLENDMPS        Z14, Z1, K1, Z4
+	VBROADCASTSS     constants_avx512<>+1792(SB), Z10
+	VBLENDMPS        Z10, Z1, K1, Z10
 	VCMPPS.BCST      $0x00, constants_avx512<>+1728(SB), Z0, K1
 	VBROADCASTSS     constants_avx512<>+1856(SB), Z1
-	VBLENDMPS        Z1, Z4, K1, Z5
+	VBLENDMPS        Z1, Z10, K1, Z1
 	VCMPPS.BCST      $0x11, constants_avx512<>+1920(SB), Z0, K1
 	VCMPPS.BCST      $0x00, constants_avx512<>+1920(SB), Z0, K2
-	VADDPS           Z0, Z0, Z1
-	VBLENDMPS        Z0, Z1, K2, Z6
-	VBLENDMPS        Z5, Z6, K1, Z7
-	VMOVUPS          Z7, (BX)(DX*1)
+	VADDPS           Z0, Z0, Z10
+	VBLENDMPS        Z0, Z10, K2, Z4
+	VBLENDMPS        Z1, Z4, K1, Z5
+	VMOVUPS          Z5, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -616,13 +616,13 @@ rest:
 	VMOVUPS.Z        (SI)(DX*1), K1, Z0
 	VCMPPS.BCST      $0x11, constants_avx512<>+832(SB), Z0, K2
 	VMULPS.BCST      constants_avx512<>+896(SB), Z0, Z1
-	VBLENDMPS        Z1, Z0, K2, Z8
-	VPADDD.BCST      constants_avx512<>+960(SB), Z8, Z1
+	VBLENDMPS        Z1, Z0, K2, Z6
+	VPADDD.BCST      constants_avx512<>+960(SB), Z6, Z1
 	VPSRLD           $0x17, Z1, Z2
 	VPSUBD.BCST      constants_avx512<>+1024(SB), Z2, Z2
 	VCVTDQ2PS        Z2, Z2
 	VSUBPS.BCST      constants_avx512<>+1088(SB), Z2, Z3
-	VBLENDMPS        Z3, Z2, K2, Z9
+	VBLENDMPS        Z3, Z2, K2, Z7
 	VPANDD.BCST      constants_avx512<>+1152(SB), Z1, Z1
 	VPADDD.BCST      constants_avx512<>+1216(SB), Z1, Z1
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z1, Z1
@@ -638,22 +638,22 @@ rest:
 	VMULPS           Z1, Z4, Z4
 	VADDPS           Z3, Z4, Z3
 	VMULPS           Z3, Z2, Z2
-	VFMADD231PS.BCST constants_avx512<>+1600(SB), Z9, Z2
+	VFMADD231PS.BCST constants_avx512<>+1600(SB), Z7, Z2
 	VSUBPS           Z2, Z4, Z2
 	VSUBPS           Z2, Z1, Z1
-	VFMADD231PS.BCST constants_avx512<>+1664(SB), Z9, Z1
+	VFMADD231PS.BCST constants_avx512<>+1664(SB), Z7, Z1
 	VCMPPS.BCST      $0x11, constants_avx512<>+1728(SB), Z0, K2
 	VBROADCASTSS     constants_avx512<>+1792(SB), Z2
-	VBLENDMPS        Z2, Z1, K2, Z10
+	VBLENDMPS        Z2, Z1, K2, Z2
 	VCMPPS.BCST      $0x00, constants_avx512<>+1728(SB), Z0, K2
 	VBROADCASTSS     constants_avx512<>+1856(SB), Z1
-	VBLENDMPS        Z1, Z10, K2, Z11
+	VBLENDMPS        Z1, Z2, K2, Z1
 	VCMPPS.BCST      $0x11, constants_avx512<>+1920(SB), Z0, K2
 	VCMPPS.BCST      $0x00, constants_avx512<>+1920(SB), Z0, K3
-	VADDPS           Z0, Z0, Z1
-	VBLENDMPS        Z0, Z1, K3, Z12
-	VBLENDMPS        Z11, Z12, K2, Z13
-	VMOVUPS          Z13, K1, (BX)(DX*1)
+	VADDPS           Z0, Z0, Z2
+	VBLENDMPS        Z0, Z2, K3, Z8
+	VBLENDMPS        Z1, Z8, K2, Z9
+	VMOVUPS          Z9, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -920,102 +920,102 @@ abreast:
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z5, Z5
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z6, Z6
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z7, Z7
-	VBROADCASTSS     constants_avx512<>+0(SB), Z14
-	VMINPS           Z4, Z14, Z4
-	VBROADCASTSS     constants_avx512<>+0(SB), Z14
-	VMINPS           Z5, Z14, Z5
-	VBROADCASTSS     constants_avx512<>+0(SB), Z14
-	VMINPS           Z6, Z14, Z6
-	VBROADCASTSS     constants_avx512<>+0(SB), Z14
-	VMINPS           Z7, Z14, Z7
-	VBROADCASTSS     constants_avx512<>+64(SB), Z14
-	VMAXPS           Z4, Z14, Z4
-	VBROADCASTSS     constants_avx512<>+64(SB), Z14
-	VMAXPS           Z5, Z14, Z5
-	VBROADCASTSS     constants_avx512<>+64(SB), Z14
-	VMAXPS           Z6, Z14, Z6
-	VBROADCASTSS     constants_avx512<>+64(SB), Z14
-	VMAXPS           Z7, Z14, Z7
-	VBROADCASTSS     constants_avx512<>+128(SB), Z14
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z14
-	VBROADCASTSS     constants_avx512<>+128(SB), Z15
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z15
-	VBROADCASTSS     constants_avx512<>+128(SB), Z16
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z6, Z16
-	VBROADCASTSS     constants_avx512<>+128(SB), Z17
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z7, Z17
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z15
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z16
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z17
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z5
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z6
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z7
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z5
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z6
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z7
-	VBROADCASTSS     constants_avx512<>+384(SB), Z18
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z18
-	VBROADCASTSS     constants_avx512<>+384(SB), Z19
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z5, Z19
-	VBROADCASTSS     constants_avx512<>+384(SB), Z20
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z6, Z20
-	VBROADCASTSS     constants_avx512<>+384(SB), Z21
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z7, Z21
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z4, Z18
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z5, Z19
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z6, Z20
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z7, Z21
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z4, Z18
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z5, Z19
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z6, Z20
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z7, Z21
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z4, Z18
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z5, Z19
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z6, Z20
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z7, Z21
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z18
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z19
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z6, Z20
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z7, Z21
-	VMULPS           Z4, Z4, Z22
-	VMULPS           Z5, Z5, Z23
-	VMULPS           Z6, Z6, Z24
-	VMULPS           Z7, Z7, Z25
-	VFMADD231PS      Z22, Z18, Z4
-	VFMADD231PS      Z23, Z19, Z5
-	VFMADD231PS      Z24, Z20, Z6
-	VFMADD231PS      Z25, Z21, Z7
+	VBROADCASTSS     constants_avx512<>+0(SB), Z8
+	VMINPS           Z4, Z8, Z4
+	VBROADCASTSS     constants_avx512<>+0(SB), Z8
+	VMINPS           Z5, Z8, Z5
+	VBROADCASTSS     constants_avx512<>+0(SB), Z8
+	VMINPS           Z6, Z8, Z6
+	VBROADCASTSS     constants_avx512<>+0(SB), Z8
+	VMINPS           Z7, Z8, Z7
+	VBROADCASTSS     constants_avx512<>+64(SB), Z8
+	VMAXPS           Z4, Z8, Z4
+	VBROADCASTSS     constants_avx512<>+64(SB), Z8
+	VMAXPS           Z5, Z8, Z5
+	VBROADCASTSS     constants_avx512<>+64(SB), Z8
+	VMAXPS           Z6, Z8, Z6
+	VBROADCASTSS     constants_avx512<>+64(SB), Z8
+	VMAXPS           Z7, Z8, Z7
+	VBROADCASTSS     constants_avx512<>+128(SB), Z8
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z8
+	VBROADCASTSS     constants_avx512<>+128(SB), Z9
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z9
+	VBROADCASTSS     constants_avx512<>+128(SB), Z10
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z6, Z10
+	VBROADCASTSS     constants_avx512<>+128(SB), Z11
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z7, Z11
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z8, Z8
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z9, Z9
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z10, Z10
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z11, Z11
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z8, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z9, Z5
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z10, Z6
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z11, Z7
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z8, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z9, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z10, Z6
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z11, Z7
+	VBROADCASTSS     constants_avx512<>+384(SB), Z12
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z12
+	VBROADCASTSS     constants_avx512<>+384(SB), Z13
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z5, Z13
+	VBROADCASTSS     constants_avx512<>+384(SB), Z14
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z6, Z14
+	VBROADCASTSS     constants_avx512<>+384(SB), Z15
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z7, Z15
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z6, Z14
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z7, Z15
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z6, Z14
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z7, Z15
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z6, Z14
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z7, Z15
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z6, Z14
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z7, Z15
+	VMULPS           Z4, Z4, Z16
+	VMULPS           Z5, Z5, Z17
+	VMULPS           Z6, Z6, Z18
+	VMULPS           Z7, Z7, Z19
+	VFMADD231PS      Z16, Z12, Z4
+	VFMADD231PS      Z17, Z13, Z5
+	VFMADD231PS      Z18, Z14, Z6
+	VFMADD231PS      Z19, Z15, Z7
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
 	VADDPS.BCST      constants_avx512<>+768(SB), Z6, Z6
 	VADDPS.BCST      constants_avx512<>+768(SB), Z7, Z7
-	VSCALEFPS        Z14, Z4, Z4
-	VSCALEFPS        Z15, Z5, Z5
-	VSCALEFPS        Z16, Z6, Z6
-	VSCALEFPS        Z17, Z7, Z7
+	VSCALEFPS        Z8, Z4, Z4
+	VSCALEFPS        Z9, Z5, Z5
+	VSCALEFPS        Z10, Z6, Z6
+	VSCALEFPS        Z11, Z7, Z7
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K3
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z3, K4
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z4, K1, Z8
-	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z5, K2, Z9
-	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z6, K3, Z10
-	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z7, K4, Z11
-	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z0
-	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z1
-	VADDPS.BCST      constants_avx512<>+768(SB), Z6, Z2
-	VADDPS.BCST      constants_avx512<>+768(SB), Z7, Z3
-	VDIVPS           Z0, Z8, Z0
-	VDIVPS           Z1, Z9, Z1
-	VDIVPS           Z2, Z10, Z2
-	VDIVPS           Z3, Z11, Z3
+	VBLENDMPS        Z0, Z4, K1, Z0
+	VBROADCASTSS     constants_avx512<>+768(SB), Z1
+	VBLENDMPS        Z1, Z5, K2, Z1
+	VBROADCASTSS     constants_avx512<>+768(SB), Z2
+	VBLENDMPS        Z2, Z6, K3, Z2
+	VBROADCASTSS     constants_avx512<>+768(SB), Z3
+	VBLENDMPS        Z3, Z7, K4, Z3
+	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
+	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
+	VADDPS.BCST      constants_avx512<>+768(SB), Z6, Z6
+	VADDPS.BCST      constants_avx512<>+768(SB), Z7, Z7
+	VDIVPS           Z4, Z0, Z0
+	VDIVPS           Z5, Z1, Z1
+	VDIVPS           Z6, Z2, Z2
+	VDIVPS           Z7, Z3, Z3
 	VMOVUPS          Z0, (BX)(DX*1)
 	VMOVUPS          Z1, 64(BX)(DX*1)
 	VMOVUPS          Z2, 128(BX)(DX*1)
@@ -1057,9 +1057,9 @@ loop:
 	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z1, K1, Z12
-	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
-	VDIVPS           Z0, Z12, Z0
+	VBLENDMPS        Z0, Z1, K1, Z0
+	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
+	VDIVPS           Z1, Z0, Z0
 	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
@@ -1098,9 +1098,9 @@ rest:
 	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z1, K2, Z13
-	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
-	VDIVPS           Z0, Z13, Z0
+	VBLENDMPS        Z0, Z1, K2, Z0
+	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
+	VDIVPS           Z1, Z0, Z0
 	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
 
@@ -1520,7 +1520,7 @@ TEXT ·vecQuantize_avx512(SB), $0-8
 	MOVQ         8(AX), SI
 	MOVQ         16(AX), DI
 	VBROADCASTSS 88(AX), Z0
-	VMOVUPS      160(AX), Z1
+	VMOVUPS      168(AX), Z1
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -1564,7 +1564,7 @@ rest:
 	ADDQ        $0x00000040, DX
 
 done:
-	VMOVUPS Z1, 160(AX)
+	VMOVUPS Z1, 168(AX)
 	VZEROUPPER
 	RET
 
@@ -2206,94 +2206,94 @@ abreast:
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z5, Z5
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z6, Z6
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z7, Z7
-	VBROADCASTSS     constants_avx512<>+0(SB), Z14
-	VMINPS           Z4, Z14, Z4
-	VBROADCASTSS     constants_avx512<>+0(SB), Z14
-	VMINPS           Z5, Z14, Z5
-	VBROADCASTSS     constants_avx512<>+0(SB), Z14
-	VMINPS           Z6, Z14, Z6
-	VBROADCASTSS     constants_avx512<>+0(SB), Z14
-	VMINPS           Z7, Z14, Z7
-	VBROADCASTSS     constants_avx512<>+64(SB), Z14
-	VMAXPS           Z4, Z14, Z4
-	VBROADCASTSS     constants_avx512<>+64(SB), Z14
-	VMAXPS           Z5, Z14, Z5
-	VBROADCASTSS     constants_avx512<>+64(SB), Z14
-	VMAXPS           Z6, Z14, Z6
-	VBROADCASTSS     constants_avx512<>+64(SB), Z14
-	VMAXPS           Z7, Z14, Z7
-	VBROADCASTSS     constants_avx512<>+128(SB), Z14
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z14
-	VBROADCASTSS     constants_avx512<>+128(SB), Z15
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z15
-	VBROADCASTSS     constants_avx512<>+128(SB), Z16
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z6, Z16
-	VBROADCASTSS     constants_avx512<>+128(SB), Z17
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z7, Z17
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z15
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z16
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z17
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z5
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z6
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z7
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z5
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z6
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z7
-	VBROADCASTSS     constants_avx512<>+384(SB), Z18
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z18
-	VBROADCASTSS     constants_avx512<>+384(SB), Z19
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z5, Z19
-	VBROADCASTSS     constants_avx512<>+384(SB), Z20
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z6, Z20
-	VBROADCASTSS     constants_avx512<>+384(SB), Z21
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z7, Z21
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z4, Z18
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z5, Z19
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z6, Z20
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z7, Z21
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z4, Z18
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z5, Z19
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z6, Z20
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z7, Z21
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z4, Z18
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z5, Z19
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z6, Z20
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z7, Z21
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z18
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z19
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z6, Z20
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z7, Z21
-	VMULPS           Z4, Z4, Z22
-	VMULPS           Z5, Z5, Z23
-	VMULPS           Z6, Z6, Z24
-	VMULPS           Z7, Z7, Z25
-	VFMADD231PS      Z22, Z18, Z4
-	VFMADD231PS      Z23, Z19, Z5
-	VFMADD231PS      Z24, Z20, Z6
-	VFMADD231PS      Z25, Z21, Z7
+	VBROADCASTSS     constants_avx512<>+0(SB), Z8
+	VMINPS           Z4, Z8, Z4
+	VBROADCASTSS     constants_avx512<>+0(SB), Z8
+	VMINPS           Z5, Z8, Z5
+	VBROADCASTSS     constants_avx512<>+0(SB), Z8
+	VMINPS           Z6, Z8, Z6
+	VBROADCASTSS     constants_avx512<>+0(SB), Z8
+	VMINPS           Z7, Z8, Z7
+	VBROADCASTSS     constants_avx512<>+64(SB), Z8
+	VMAXPS           Z4, Z8, Z4
+	VBROADCASTSS     constants_avx512<>+64(SB), Z8
+	VMAXPS           Z5, Z8, Z5
+	VBROADCASTSS     constants_avx512<>+64(SB), Z8
+	VMAXPS           Z6, Z8, Z6
+	VBROADCASTSS     constants_avx512<>+64(SB), Z8
+	VMAXPS           Z7, Z8, Z7
+	VBROADCASTSS     constants_avx512<>+128(SB), Z8
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z8
+	VBROADCASTSS     constants_avx512<>+128(SB), Z9
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z9
+	VBROADCASTSS     constants_avx512<>+128(SB), Z10
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z6, Z10
+	VBROADCASTSS     constants_avx512<>+128(SB), Z11
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z7, Z11
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z8, Z8
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z9, Z9
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z10, Z10
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z11, Z11
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z8, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z9, Z5
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z10, Z6
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z11, Z7
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z8, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z9, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z10, Z6
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z11, Z7
+	VBROADCASTSS     constants_avx512<>+384(SB), Z12
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z12
+	VBROADCASTSS     constants_avx512<>+384(SB), Z13
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z5, Z13
+	VBROADCASTSS     constants_avx512<>+384(SB), Z14
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z6, Z14
+	VBROADCASTSS     constants_avx512<>+384(SB), Z15
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z7, Z15
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z6, Z14
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z7, Z15
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z6, Z14
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z7, Z15
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z6, Z14
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z7, Z15
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z12
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z13
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z6, Z14
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z7, Z15
+	VMULPS           Z4, Z4, Z16
+	VMULPS           Z5, Z5, Z17
+	VMULPS           Z6, Z6, Z18
+	VMULPS           Z7, Z7, Z19
+	VFMADD231PS      Z16, Z12, Z4
+	VFMADD231PS      Z17, Z13, Z5
+	VFMADD231PS      Z18, Z14, Z6
+	VFMADD231PS      Z19, Z15, Z7
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
 	VADDPS.BCST      constants_avx512<>+768(SB), Z6, Z6
 	VADDPS.BCST      constants_avx512<>+768(SB), Z7, Z7
-	VSCALEFPS        Z14, Z4, Z4
-	VSCALEFPS        Z15, Z5, Z5
-	VSCALEFPS        Z16, Z6, Z6
-	VSCALEFPS        Z17, Z7, Z7
+	VSCALEFPS        Z8, Z4, Z4
+	VSCALEFPS        Z9, Z5, Z5
+	VSCALEFPS        Z10, Z6, Z6
+	VSCALEFPS        Z11, Z7, Z7
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K3
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z3, K4
-	VBROADCASTSS     constants_avx512<>+768(SB), Z14
-	VBLENDMPS        Z14, Z4, K1, Z8
-	VBROADCASTSS     constants_avx512<>+768(SB), Z14
-	VBLENDMPS        Z14, Z5, K2, Z9
-	VBROADCASTSS     constants_avx512<>+768(SB), Z14
-	VBLENDMPS        Z14, Z6, K3, Z10
-	VBROADCASTSS     constants_avx512<>+768(SB), Z14
-	VBLENDMPS        Z14, Z7, K4, Z11
+	VBROADCASTSS     constants_avx512<>+768(SB), Z8
+	VBLENDMPS        Z8, Z4, K1, Z8
+	VBROADCASTSS     constants_avx512<>+768(SB), Z9
+	VBLENDMPS        Z9, Z5, K2, Z9
+	VBROADCASTSS     constants_avx512<>+768(SB), Z10
+	VBLENDMPS        Z10, Z6, K3, Z10
+	VBROADCASTSS     constants_avx512<>+768(SB), Z11
+	VBLENDMPS        Z11, Z7, K4, Z11
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
 	VADDPS.BCST      constants_avx512<>+768(SB), Z6, Z6
@@ -2347,9 +2347,9 @@ loop:
 	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
-	VBLENDMPS        Z2, Z1, K1, Z12
+	VBLENDMPS        Z2, Z1, K1, Z2
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VDIVPS           Z1, Z12, Z1
+	VDIVPS           Z1, Z2, Z1
 	VMULPS           Z1, Z0, Z0
 	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
@@ -2389,9 +2389,9 @@ rest:
 	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
-	VBLENDMPS        Z2, Z1, K2, Z13
+	VBLENDMPS        Z2, Z1, K2, Z2
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VDIVPS           Z1, Z13, Z1
+	VDIVPS           Z1, Z2, Z1
 	VMULPS           Z1, Z0, Z0
 	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
@@ -2418,71 +2418,71 @@ loop:
 	VMOVUPS          Z0, Z1
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z1, Z1
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z1, Z1
-	VBROADCASTSS     constants_avx512<>+0(SB), Z14
-	VMINPS           Z1, Z14, Z1
-	VBROADCASTSS     constants_avx512<>+64(SB), Z14
-	VMAXPS           Z1, Z14, Z1
-	VBROADCASTSS     constants_avx512<>+128(SB), Z14
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z14
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z1
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z1
-	VBROADCASTSS     constants_avx512<>+384(SB), Z15
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z15
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z15
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z15
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z15
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z15
-	VMULPS           Z1, Z1, Z16
-	VFMADD231PS      Z16, Z15, Z1
+	VBROADCASTSS     constants_avx512<>+0(SB), Z10
+	VMINPS           Z1, Z10, Z1
+	VBROADCASTSS     constants_avx512<>+64(SB), Z10
+	VMAXPS           Z1, Z10, Z1
+	VBROADCASTSS     constants_avx512<>+128(SB), Z10
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z1, Z10
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z10, Z10
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z10, Z1
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z10, Z1
+	VBROADCASTSS     constants_avx512<>+384(SB), Z11
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z1, Z11
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z1, Z11
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z1, Z11
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z1, Z11
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z1, Z11
+	VMULPS           Z1, Z1, Z12
+	VFMADD231PS      Z12, Z11, Z1
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
-	VSCALEFPS        Z14, Z1, Z1
-	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z14
-	VCMPPS.BCST      $0x11, constants_avx512<>+832(SB), Z14, K1
-	VMULPS.BCST      constants_avx512<>+896(SB), Z14, Z15
-	VBLENDMPS        Z15, Z14, K1, Z2
-	VPADDD.BCST      constants_avx512<>+960(SB), Z2, Z15
-	VPSRLD           $0x17, Z15, Z16
-	VPSUBD.BCST      constants_avx512<>+1024(SB), Z16, Z16
-	VCVTDQ2PS        Z16, Z16
-	VSUBPS.BCST      constants_avx512<>+1088(SB), Z16, Z17
-	VBLENDMPS        Z17, Z16, K1, Z3
-	VPANDD.BCST      constants_avx512<>+1152(SB), Z15, Z15
-	VPADDD.BCST      constants_avx512<>+1216(SB), Z15, Z15
-	VSUBPS.BCST      constants_avx512<>+768(SB), Z15, Z15
-	VADDPS.BCST      constants_avx512<>+1280(SB), Z15, Z16
-	VDIVPS           Z16, Z15, Z16
-	VMULPS           Z16, Z16, Z17
-	VBROADCASTSS     constants_avx512<>+1344(SB), Z18
-	VFMADD231PS.BCST constants_avx512<>+1408(SB), Z17, Z18
-	VFMADD213PS.BCST constants_avx512<>+1472(SB), Z17, Z18
-	VFMADD213PS.BCST constants_avx512<>+1536(SB), Z17, Z18
-	VMULPS           Z17, Z18, Z17
-	VMULPS.BCST      constants_avx512<>+704(SB), Z15, Z18
-	VMULPS           Z15, Z18, Z18
-	VADDPS           Z17, Z18, Z17
-	VMULPS           Z17, Z16, Z16
-	VFMADD231PS.BCST constants_avx512<>+1600(SB), Z3, Z16
-	VSUBPS           Z16, Z18, Z16
-	VSUBPS           Z16, Z15, Z15
-	VFMADD231PS.BCST constants_avx512<>+1664(SB), Z3, Z15
-	VCMPPS.BCST      $0x11, constants_avx512<>+1728(SB), Z14, K1
-	VBROADCASTSS     constants_avx512<>+1792(SB), Z16
-	VBLENDMPS        Z16, Z15, K1, Z4
-	VCMPPS.BCST      $0x00, constants_avx512<>+1728(SB), Z14, K1
-	VBROADCASTSS     constants_avx512<>+1856(SB), Z15
-	VBLENDMPS        Z15, Z4, K1, Z5
-	VCMPPS.BCST      $0x11, constants_avx512<>+1920(SB), Z14, K1
-	VCMPPS.BCST      $0x00, constants_avx512<>+1920(SB), Z14, K2
-	VADDPS           Z14, Z14, Z15
-	VBLENDMPS        Z14, Z15, K2, Z6
-	VBLENDMPS        Z5, Z6, K1, Z7
-	VSUBPS.BCST      constants_avx512<>+768(SB), Z14, Z15
-	VSUBPS           Z15, Z1, Z1
-	VDIVPS           Z14, Z1, Z1
-	VADDPS           Z1, Z7, Z1
-	VBROADCASTSS     constants_avx512<>+1728(SB), Z14
-	VMAXPS           Z0, Z14, Z0
+	VSCALEFPS        Z10, Z1, Z1
+	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z10
+	VCMPPS.BCST      $0x11, constants_avx512<>+832(SB), Z10, K1
+	VMULPS.BCST      constants_avx512<>+896(SB), Z10, Z11
+	VBLENDMPS        Z11, Z10, K1, Z2
+	VPADDD.BCST      constants_avx512<>+960(SB), Z2, Z11
+	VPSRLD           $0x17, Z11, Z12
+	VPSUBD.BCST      constants_avx512<>+1024(SB), Z12, Z12
+	VCVTDQ2PS        Z12, Z12
+	VSUBPS.BCST      constants_avx512<>+1088(SB), Z12, Z13
+	VBLENDMPS        Z13, Z12, K1, Z3
+	VPANDD.BCST      constants_avx512<>+1152(SB), Z11, Z11
+	VPADDD.BCST      constants_avx512<>+1216(SB), Z11, Z11
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z11, Z11
+	VADDPS.BCST      constants_avx512<>+1280(SB), Z11, Z12
+	VDIVPS           Z12, Z11, Z12
+	VMULPS           Z12, Z12, Z13
+	VBROADCASTSS     constants_avx512<>+1344(SB), Z14
+	VFMADD231PS.BCST constants_avx512<>+1408(SB), Z13, Z14
+	VFMADD213PS.BCST constants_avx512<>+1472(SB), Z13, Z14
+	VFMADD213PS.BCST constants_avx512<>+1536(SB), Z13, Z14
+	VMULPS           Z13, Z14, Z13
+	VMULPS.BCST      constants_avx512<>+704(SB), Z11, Z14
+	VMULPS           Z11, Z14, Z14
+	VADDPS           Z13, Z14, Z13
+	VMULPS           Z13, Z12, Z12
+	VFMADD231PS.BCST constants_avx512<>+1600(SB), Z3, Z12
+	VSUBPS           Z12, Z14, Z12
+	VSUBPS           Z12, Z11, Z11
+	VFMADD231PS.BCST constants_avx512<>+1664(SB), Z3, Z11
+	VCMPPS.BCST      $0x11, constants_avx512<>+1728(SB), Z10, K1
+	VBROADCASTSS     constants_avx512<>+1792(SB), Z12
+	VBLENDMPS        Z12, Z11, K1, Z12
+	VCMPPS.BCST      $0x00, constants_avx512<>+1728(SB), Z10, K1
+	VBROADCASTSS     constants_avx512<>+1856(SB), Z11
+	VBLENDMPS        Z11, Z12, K1, Z11
+	VCMPPS.BCST      $0x11, constants_avx512<>+1920(SB), Z10, K1
+	VCMPPS.BCST      $0x00, constants_avx512<>+1920(SB), Z10, K2
+	VADDPS           Z10, Z10, Z12
+	VBLENDMPS        Z10, Z12, K2, Z4
+	VBLENDMPS        Z11, Z4, K1, Z5
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z10, Z11
+	VSUBPS           Z11, Z1, Z1
+	VDIVPS           Z10, Z1, Z1
+	VADDPS           Z1, Z5, Z1
+	VBROADCASTSS     constants_avx512<>+1728(SB), Z10
+	VMAXPS           Z0, Z10, Z0
 	VADDPS           Z1, Z0, Z0
 	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
@@ -2523,13 +2523,13 @@ rest:
 	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z2
 	VCMPPS.BCST      $0x11, constants_avx512<>+832(SB), Z2, K2
 	VMULPS.BCST      constants_avx512<>+896(SB), Z2, Z3
-	VBLENDMPS        Z3, Z2, K2, Z8
-	VPADDD.BCST      constants_avx512<>+960(SB), Z8, Z3
+	VBLENDMPS        Z3, Z2, K2, Z6
+	VPADDD.BCST      constants_avx512<>+960(SB), Z6, Z3
 	VPSRLD           $0x17, Z3, Z4
 	VPSUBD.BCST      constants_avx512<>+1024(SB), Z4, Z4
 	VCVTDQ2PS        Z4, Z4
 	VSUBPS.BCST      constants_avx512<>+1088(SB), Z4, Z5
-	VBLENDMPS        Z5, Z4, K2, Z9
+	VBLENDMPS        Z5, Z4, K2, Z7
 	VPANDD.BCST      constants_avx512<>+1152(SB), Z3, Z3
 	VPADDD.BCST      constants_avx512<>+1216(SB), Z3, Z3
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z3, Z3
@@ -2545,25 +2545,25 @@ rest:
 	VMULPS           Z3, Z6, Z6
 	VADDPS           Z5, Z6, Z5
 	VMULPS           Z5, Z4, Z4
-	VFMADD231PS.BCST constants_avx512<>+1600(SB), Z9, Z4
+	VFMADD231PS.BCST constants_avx512<>+1600(SB), Z7, Z4
 	VSUBPS           Z4, Z6, Z4
 	VSUBPS           Z4, Z3, Z3
-	VFMADD231PS.BCST constants_avx512<>+1664(SB), Z9, Z3
+	VFMADD231PS.BCST constants_avx512<>+1664(SB), Z7, Z3
 	VCMPPS.BCST      $0x11, constants_avx512<>+1728(SB), Z2, K2
 	VBROADCASTSS     constants_avx512<>+1792(SB), Z4
-	VBLENDMPS        Z4, Z3, K2, Z10
+	VBLENDMPS        Z4, Z3, K2, Z4
 	VCMPPS.BCST      $0x00, constants_avx512<>+1728(SB), Z2, K2
 	VBROADCASTSS     constants_avx512<>+1856(SB), Z3
-	VBLENDMPS        Z3, Z10, K2, Z11
+	VBLENDMPS        Z3, Z4, K2, Z3
 	VCMPPS.BCST      $0x11, constants_avx512<>+1920(SB), Z2, K2
 	VCMPPS.BCST      $0x00, constants_avx512<>+1920(SB), Z2, K3
-	VADDPS           Z2, Z2, Z3
-	VBLENDMPS        Z2, Z3, K3, Z12
-	VBLENDMPS        Z11, Z12, K2, Z13
+	VADDPS           Z2, Z2, Z4
+	VBLENDMPS        Z2, Z4, K3, Z8
+	VBLENDMPS        Z3, Z8, K2, Z9
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z2, Z3
 	VSUBPS           Z3, Z1, Z1
 	VDIVPS           Z2, Z1, Z1
-	VADDPS           Z1, Z13, Z1
+	VADDPS           Z1, Z9, Z1
 	VBROADCASTSS     constants_avx512<>+1728(SB), Z2
 	VMAXPS           Z0, Z2, Z0
 	VADDPS           Z1, Z0, Z0
@@ -3201,94 +3201,94 @@ abreast:
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z9, Z9
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z10, Z10
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z11, Z11
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z8, Z18, Z8
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z9, Z18, Z9
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z10, Z18, Z10
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z11, Z18, Z11
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z8, Z18, Z8
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z9, Z18, Z9
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z10, Z18, Z10
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z11, Z18, Z11
-	VBROADCASTSS     constants_avx512<>+128(SB), Z18
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z8, Z18
-	VBROADCASTSS     constants_avx512<>+128(SB), Z19
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z9, Z19
-	VBROADCASTSS     constants_avx512<>+128(SB), Z20
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z10, Z20
-	VBROADCASTSS     constants_avx512<>+128(SB), Z21
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z11, Z21
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z20
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z21
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z8
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z9
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z10
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z11
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z8
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z9
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z10
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z11
-	VBROADCASTSS     constants_avx512<>+384(SB), Z22
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z8, Z22
-	VBROADCASTSS     constants_avx512<>+384(SB), Z23
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z9, Z23
-	VBROADCASTSS     constants_avx512<>+384(SB), Z24
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z10, Z24
-	VBROADCASTSS     constants_avx512<>+384(SB), Z25
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z11, Z25
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z8, Z22
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z9, Z23
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z10, Z24
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z11, Z25
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z8, Z22
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z9, Z23
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z10, Z24
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z11, Z25
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z8, Z22
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z9, Z23
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z10, Z24
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z11, Z25
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z8, Z22
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z9, Z23
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z10, Z24
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z11, Z25
-	VMULPS           Z8, Z8, Z26
-	VMULPS           Z9, Z9, Z27
-	VMULPS           Z10, Z10, Z28
-	VMULPS           Z11, Z11, Z29
-	VFMADD231PS      Z26, Z22, Z8
-	VFMADD231PS      Z27, Z23, Z9
-	VFMADD231PS      Z28, Z24, Z10
-	VFMADD231PS      Z29, Z25, Z11
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z8, Z12, Z8
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z9, Z12, Z9
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z10, Z12, Z10
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z11, Z12, Z11
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z8, Z12, Z8
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z9, Z12, Z9
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z10, Z12, Z10
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z11, Z12, Z11
+	VBROADCASTSS     constants_avx512<>+128(SB), Z12
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z8, Z12
+	VBROADCASTSS     constants_avx512<>+128(SB), Z13
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z9, Z13
+	VBROADCASTSS     constants_avx512<>+128(SB), Z14
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z10, Z14
+	VBROADCASTSS     constants_avx512<>+128(SB), Z15
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z11, Z15
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z12, Z12
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z13, Z13
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z15
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z12, Z8
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z13, Z9
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z10
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z11
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z12, Z8
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z13, Z9
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z10
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z11
+	VBROADCASTSS     constants_avx512<>+384(SB), Z16
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z8, Z16
+	VBROADCASTSS     constants_avx512<>+384(SB), Z17
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z9, Z17
+	VBROADCASTSS     constants_avx512<>+384(SB), Z18
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z10, Z18
+	VBROADCASTSS     constants_avx512<>+384(SB), Z19
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z11, Z19
+	VMULPS           Z8, Z8, Z20
+	VMULPS           Z9, Z9, Z21
+	VMULPS           Z10, Z10, Z22
+	VMULPS           Z11, Z11, Z23
+	VFMADD231PS      Z20, Z16, Z8
+	VFMADD231PS      Z21, Z17, Z9
+	VFMADD231PS      Z22, Z18, Z10
+	VFMADD231PS      Z23, Z19, Z11
 	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
 	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
 	VADDPS.BCST      constants_avx512<>+768(SB), Z10, Z10
 	VADDPS.BCST      constants_avx512<>+768(SB), Z11, Z11
-	VSCALEFPS        Z18, Z8, Z8
-	VSCALEFPS        Z19, Z9, Z9
-	VSCALEFPS        Z20, Z10, Z10
-	VSCALEFPS        Z21, Z11, Z11
+	VSCALEFPS        Z12, Z8, Z8
+	VSCALEFPS        Z13, Z9, Z9
+	VSCALEFPS        Z14, Z10, Z10
+	VSCALEFPS        Z15, Z11, Z11
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z4, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z5, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z6, K3
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z7, K4
-	VBROADCASTSS     constants_avx512<>+768(SB), Z18
-	VBLENDMPS        Z18, Z8, K1, Z12
-	VBROADCASTSS     constants_avx512<>+768(SB), Z18
-	VBLENDMPS        Z18, Z9, K2, Z13
-	VBROADCASTSS     constants_avx512<>+768(SB), Z18
-	VBLENDMPS        Z18, Z10, K3, Z14
-	VBROADCASTSS     constants_avx512<>+768(SB), Z18
-	VBLENDMPS        Z18, Z11, K4, Z15
+	VBROADCASTSS     constants_avx512<>+768(SB), Z12
+	VBLENDMPS        Z12, Z8, K1, Z12
+	VBROADCASTSS     constants_avx512<>+768(SB), Z13
+	VBLENDMPS        Z13, Z9, K2, Z13
+	VBROADCASTSS     constants_avx512<>+768(SB), Z14
+	VBLENDMPS        Z14, Z10, K3, Z14
+	VBROADCASTSS     constants_avx512<>+768(SB), Z15
+	VBLENDMPS        Z15, Z11, K4, Z15
 	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
 	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
 	VADDPS.BCST      constants_avx512<>+768(SB), Z10, Z10
@@ -3301,18 +3301,18 @@ abreast:
 	VMULPS           Z9, Z5, Z5
 	VMULPS           Z10, Z6, Z6
 	VMULPS           Z11, Z7, Z7
-	VBROADCASTSS     constants_avx512<>+768(SB), Z18
-	VSUBPS           Z8, Z18, Z18
-	VBROADCASTSS     constants_avx512<>+768(SB), Z19
-	VSUBPS           Z9, Z19, Z19
-	VBROADCASTSS     constants_avx512<>+768(SB), Z20
-	VSUBPS           Z10, Z20, Z20
-	VBROADCASTSS     constants_avx512<>+768(SB), Z21
-	VSUBPS           Z11, Z21, Z21
-	VFMADD231PS      Z18, Z4, Z8
-	VFMADD231PS      Z19, Z5, Z9
-	VFMADD231PS      Z20, Z6, Z10
-	VFMADD231PS      Z21, Z7, Z11
+	VBROADCASTSS     constants_avx512<>+768(SB), Z12
+	VSUBPS           Z8, Z12, Z12
+	VBROADCASTSS     constants_avx512<>+768(SB), Z13
+	VSUBPS           Z9, Z13, Z13
+	VBROADCASTSS     constants_avx512<>+768(SB), Z14
+	VSUBPS           Z10, Z14, Z14
+	VBROADCASTSS     constants_avx512<>+768(SB), Z15
+	VSUBPS           Z11, Z15, Z15
+	VFMADD231PS      Z12, Z4, Z8
+	VFMADD231PS      Z13, Z5, Z9
+	VFMADD231PS      Z14, Z6, Z10
+	VFMADD231PS      Z15, Z7, Z11
 	VMULPS           Z8, Z0, Z0
 	VMULPS           Z9, Z1, Z1
 	VMULPS           Z10, Z2, Z2
@@ -3360,9 +3360,9 @@ loop:
 	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z3
-	VBLENDMPS        Z3, Z2, K1, Z16
+	VBLENDMPS        Z3, Z2, K1, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VDIVPS           Z2, Z16, Z2
+	VDIVPS           Z2, Z3, Z2
 	VMULPS           Z2, Z1, Z1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z3
 	VSUBPS           Z2, Z3, Z3
@@ -3408,9 +3408,9 @@ rest:
 	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z3
-	VBLENDMPS        Z3, Z2, K2, Z17
+	VBLENDMPS        Z3, Z2, K2, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
-	VDIVPS           Z2, Z17, Z2
+	VDIVPS           Z2, Z3, Z2
 	VMULPS           Z2, Z1, Z1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z3
 	VSUBPS           Z2, Z3, Z3
@@ -3468,102 +3468,102 @@ abreast:
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z9, Z9
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z10, Z10
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z11, Z11
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z8, Z18, Z8
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z9, Z18, Z9
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z10, Z18, Z10
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z11, Z18, Z11
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z8, Z18, Z8
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z9, Z18, Z9
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z10, Z18, Z10
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z11, Z18, Z11
-	VBROADCASTSS     constants_avx512<>+128(SB), Z18
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z8, Z18
-	VBROADCASTSS     constants_avx512<>+128(SB), Z19
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z9, Z19
-	VBROADCASTSS     constants_avx512<>+128(SB), Z20
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z10, Z20
-	VBROADCASTSS     constants_avx512<>+128(SB), Z21
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z11, Z21
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z20
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z21
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z8
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z9
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z10
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z11
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z8
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z9
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z10
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z11
-	VBROADCASTSS     constants_avx512<>+384(SB), Z22
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z8, Z22
-	VBROADCASTSS     constants_avx512<>+384(SB), Z23
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z9, Z23
-	VBROADCASTSS     constants_avx512<>+384(SB), Z24
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z10, Z24
-	VBROADCASTSS     constants_avx512<>+384(SB), Z25
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z11, Z25
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z8, Z22
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z9, Z23
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z10, Z24
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z11, Z25
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z8, Z22
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z9, Z23
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z10, Z24
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z11, Z25
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z8, Z22
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z9, Z23
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z10, Z24
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z11, Z25
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z8, Z22
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z9, Z23
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z10, Z24
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z11, Z25
-	VMULPS           Z8, Z8, Z26
-	VMULPS           Z9, Z9, Z27
-	VMULPS           Z10, Z10, Z28
-	VMULPS           Z11, Z11, Z29
-	VFMADD231PS      Z26, Z22, Z8
-	VFMADD231PS      Z27, Z23, Z9
-	VFMADD231PS      Z28, Z24, Z10
-	VFMADD231PS      Z29, Z25, Z11
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z8, Z12, Z8
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z9, Z12, Z9
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z10, Z12, Z10
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z11, Z12, Z11
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z8, Z12, Z8
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z9, Z12, Z9
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z10, Z12, Z10
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z11, Z12, Z11
+	VBROADCASTSS     constants_avx512<>+128(SB), Z12
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z8, Z12
+	VBROADCASTSS     constants_avx512<>+128(SB), Z13
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z9, Z13
+	VBROADCASTSS     constants_avx512<>+128(SB), Z14
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z10, Z14
+	VBROADCASTSS     constants_avx512<>+128(SB), Z15
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z11, Z15
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z12, Z12
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z13, Z13
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z15
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z12, Z8
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z13, Z9
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z10
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z11
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z12, Z8
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z13, Z9
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z10
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z11
+	VBROADCASTSS     constants_avx512<>+384(SB), Z16
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z8, Z16
+	VBROADCASTSS     constants_avx512<>+384(SB), Z17
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z9, Z17
+	VBROADCASTSS     constants_avx512<>+384(SB), Z18
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z10, Z18
+	VBROADCASTSS     constants_avx512<>+384(SB), Z19
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z11, Z19
+	VMULPS           Z8, Z8, Z20
+	VMULPS           Z9, Z9, Z21
+	VMULPS           Z10, Z10, Z22
+	VMULPS           Z11, Z11, Z23
+	VFMADD231PS      Z20, Z16, Z8
+	VFMADD231PS      Z21, Z17, Z9
+	VFMADD231PS      Z22, Z18, Z10
+	VFMADD231PS      Z23, Z19, Z11
 	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
 	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
 	VADDPS.BCST      constants_avx512<>+768(SB), Z10, Z10
 	VADDPS.BCST      constants_avx512<>+768(SB), Z11, Z11
-	VSCALEFPS        Z18, Z8, Z8
-	VSCALEFPS        Z19, Z9, Z9
-	VSCALEFPS        Z20, Z10, Z10
-	VSCALEFPS        Z21, Z11, Z11
+	VSCALEFPS        Z12, Z8, Z8
+	VSCALEFPS        Z13, Z9, Z9
+	VSCALEFPS        Z14, Z10, Z10
+	VSCALEFPS        Z15, Z11, Z11
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z4, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z5, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z6, K3
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z7, K4
 	VBROADCASTSS     constants_avx512<>+768(SB), Z4
-	VBLENDMPS        Z4, Z8, K1, Z12
-	VBROADCASTSS     constants_avx512<>+768(SB), Z4
-	VBLENDMPS        Z4, Z9, K2, Z13
-	VBROADCASTSS     constants_avx512<>+768(SB), Z4
-	VBLENDMPS        Z4, Z10, K3, Z14
-	VBROADCASTSS     constants_avx512<>+768(SB), Z4
-	VBLENDMPS        Z4, Z11, K4, Z15
-	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z4
-	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z5
-	VADDPS.BCST      constants_avx512<>+768(SB), Z10, Z6
-	VADDPS.BCST      constants_avx512<>+768(SB), Z11, Z7
-	VDIVPS           Z4, Z12, Z4
-	VDIVPS           Z5, Z13, Z5
-	VDIVPS           Z6, Z14, Z6
-	VDIVPS           Z7, Z15, Z7
+	VBLENDMPS        Z4, Z8, K1, Z4
+	VBROADCASTSS     constants_avx512<>+768(SB), Z5
+	VBLENDMPS        Z5, Z9, K2, Z5
+	VBROADCASTSS     constants_avx512<>+768(SB), Z6
+	VBLENDMPS        Z6, Z10, K3, Z6
+	VBROADCASTSS     constants_avx512<>+768(SB), Z7
+	VBLENDMPS        Z7, Z11, K4, Z7
+	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
+	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
+	VADDPS.BCST      constants_avx512<>+768(SB), Z10, Z10
+	VADDPS.BCST      constants_avx512<>+768(SB), Z11, Z11
+	VDIVPS           Z8, Z4, Z4
+	VDIVPS           Z9, Z5, Z5
+	VDIVPS           Z10, Z6, Z6
+	VDIVPS           Z11, Z7, Z7
 	VMULPS           Z4, Z0, Z0
 	VMULPS           Z5, Z1, Z1
 	VMULPS           Z6, Z2, Z2
@@ -3611,9 +3611,9 @@ loop:
 	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
-	VBLENDMPS        Z1, Z2, K1, Z16
-	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
-	VDIVPS           Z1, Z16, Z1
+	VBLENDMPS        Z1, Z2, K1, Z1
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VDIVPS           Z2, Z1, Z1
 	VMULPS           Z1, Z0, Z0
 	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
@@ -3655,9 +3655,9 @@ rest:
 	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
-	VBLENDMPS        Z1, Z2, K2, Z17
-	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
-	VDIVPS           Z1, Z17, Z1
+	VBLENDMPS        Z1, Z2, K2, Z1
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VDIVPS           Z2, Z1, Z1
 	VMULPS           Z1, Z0, Z0
 	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
@@ -3916,114 +3916,114 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z1, Z5
 	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z2, Z6
 	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z3, Z7
-	VMOVUPS          Z4, Z14
-	VMOVUPS          Z5, Z15
-	VMOVUPS          Z6, Z16
-	VMOVUPS          Z7, Z17
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z14, Z14
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z15, Z15
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z16, Z16
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z17, Z17
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z14, Z14
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z15, Z15
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z16, Z16
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z17, Z17
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z14, Z18, Z14
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z15, Z18, Z15
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z16, Z18, Z16
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z17, Z18, Z17
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z14, Z18, Z14
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z15, Z18, Z15
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z16, Z18, Z16
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z17, Z18, Z17
-	VBROADCASTSS     constants_avx512<>+128(SB), Z18
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z14, Z18
-	VBROADCASTSS     constants_avx512<>+128(SB), Z19
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z15, Z19
-	VBROADCASTSS     constants_avx512<>+128(SB), Z20
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z16, Z20
-	VBROADCASTSS     constants_avx512<>+128(SB), Z21
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z17, Z21
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z20
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z21
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z14
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z15
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z16
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z17
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z14
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z15
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z16
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z17
-	VBROADCASTSS     constants_avx512<>+384(SB), Z22
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z14, Z22
-	VBROADCASTSS     constants_avx512<>+384(SB), Z23
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z15, Z23
-	VBROADCASTSS     constants_avx512<>+384(SB), Z24
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z16, Z24
-	VBROADCASTSS     constants_avx512<>+384(SB), Z25
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z17, Z25
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z14, Z22
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z15, Z23
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z16, Z24
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z17, Z25
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z14, Z22
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z15, Z23
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z16, Z24
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z17, Z25
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z14, Z22
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z15, Z23
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z16, Z24
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z17, Z25
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z14, Z22
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z15, Z23
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z16, Z24
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z17, Z25
-	VMULPS           Z14, Z14, Z26
-	VMULPS           Z15, Z15, Z27
-	VMULPS           Z16, Z16, Z28
-	VMULPS           Z17, Z17, Z29
-	VFMADD231PS      Z26, Z22, Z14
-	VFMADD231PS      Z27, Z23, Z15
-	VFMADD231PS      Z28, Z24, Z16
-	VFMADD231PS      Z29, Z25, Z17
-	VADDPS.BCST      constants_avx512<>+768(SB), Z14, Z14
-	VADDPS.BCST      constants_avx512<>+768(SB), Z15, Z15
-	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z16
-	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z17
-	VSCALEFPS        Z18, Z14, Z14
-	VSCALEFPS        Z19, Z15, Z15
-	VSCALEFPS        Z20, Z16, Z16
-	VSCALEFPS        Z21, Z17, Z17
+	VMOVUPS          Z4, Z8
+	VMOVUPS          Z5, Z9
+	VMOVUPS          Z6, Z10
+	VMOVUPS          Z7, Z11
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z8, Z8
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z9, Z9
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z10, Z10
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z11, Z11
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z8, Z8
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z9, Z9
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z10, Z10
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z11, Z11
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z8, Z12, Z8
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z9, Z12, Z9
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z10, Z12, Z10
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z11, Z12, Z11
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z8, Z12, Z8
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z9, Z12, Z9
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z10, Z12, Z10
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z11, Z12, Z11
+	VBROADCASTSS     constants_avx512<>+128(SB), Z12
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z8, Z12
+	VBROADCASTSS     constants_avx512<>+128(SB), Z13
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z9, Z13
+	VBROADCASTSS     constants_avx512<>+128(SB), Z14
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z10, Z14
+	VBROADCASTSS     constants_avx512<>+128(SB), Z15
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z11, Z15
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z12, Z12
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z13, Z13
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z15
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z12, Z8
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z13, Z9
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z10
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z11
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z12, Z8
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z13, Z9
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z10
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z11
+	VBROADCASTSS     constants_avx512<>+384(SB), Z16
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z8, Z16
+	VBROADCASTSS     constants_avx512<>+384(SB), Z17
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z9, Z17
+	VBROADCASTSS     constants_avx512<>+384(SB), Z18
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z10, Z18
+	VBROADCASTSS     constants_avx512<>+384(SB), Z19
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z11, Z19
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z8, Z16
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z9, Z17
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z10, Z18
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z11, Z19
+	VMULPS           Z8, Z8, Z20
+	VMULPS           Z9, Z9, Z21
+	VMULPS           Z10, Z10, Z22
+	VMULPS           Z11, Z11, Z23
+	VFMADD231PS      Z20, Z16, Z8
+	VFMADD231PS      Z21, Z17, Z9
+	VFMADD231PS      Z22, Z18, Z10
+	VFMADD231PS      Z23, Z19, Z11
+	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
+	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
+	VADDPS.BCST      constants_avx512<>+768(SB), Z10, Z10
+	VADDPS.BCST      constants_avx512<>+768(SB), Z11, Z11
+	VSCALEFPS        Z12, Z8, Z8
+	VSCALEFPS        Z13, Z9, Z9
+	VSCALEFPS        Z14, Z10, Z10
+	VSCALEFPS        Z15, Z11, Z11
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z4, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z5, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z6, K3
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z7, K4
 	VBROADCASTSS     constants_avx512<>+768(SB), Z4
-	VBLENDMPS        Z4, Z14, K1, Z8
-	VBROADCASTSS     constants_avx512<>+768(SB), Z4
-	VBLENDMPS        Z4, Z15, K2, Z9
-	VBROADCASTSS     constants_avx512<>+768(SB), Z4
-	VBLENDMPS        Z4, Z16, K3, Z10
-	VBROADCASTSS     constants_avx512<>+768(SB), Z4
-	VBLENDMPS        Z4, Z17, K4, Z11
-	VADDPS.BCST      constants_avx512<>+768(SB), Z14, Z4
-	VADDPS.BCST      constants_avx512<>+768(SB), Z15, Z5
-	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z6
-	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z7
-	VDIVPS           Z4, Z8, Z4
-	VDIVPS           Z5, Z9, Z5
-	VDIVPS           Z6, Z10, Z6
-	VDIVPS           Z7, Z11, Z7
+	VBLENDMPS        Z4, Z8, K1, Z4
+	VBROADCASTSS     constants_avx512<>+768(SB), Z5
+	VBLENDMPS        Z5, Z9, K2, Z5
+	VBROADCASTSS     constants_avx512<>+768(SB), Z6
+	VBLENDMPS        Z6, Z10, K3, Z6
+	VBROADCASTSS     constants_avx512<>+768(SB), Z7
+	VBLENDMPS        Z7, Z11, K4, Z7
+	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
+	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
+	VADDPS.BCST      constants_avx512<>+768(SB), Z10, Z10
+	VADDPS.BCST      constants_avx512<>+768(SB), Z11, Z11
+	VDIVPS           Z8, Z4, Z4
+	VDIVPS           Z9, Z5, Z5
+	VDIVPS           Z10, Z6, Z6
+	VDIVPS           Z11, Z7, Z7
 	VMULPS           Z4, Z0, Z0
 	VMULPS           Z5, Z1, Z1
 	VMULPS           Z6, Z2, Z2
@@ -4073,9 +4073,9 @@ loop:
 	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
-	VBLENDMPS        Z1, Z2, K1, Z12
-	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
-	VDIVPS           Z1, Z12, Z1
+	VBLENDMPS        Z1, Z2, K1, Z1
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VDIVPS           Z2, Z1, Z1
 	VMULPS           Z1, Z0, Z0
 	VMOVUPS          Z0, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
@@ -4119,9 +4119,9 @@ rest:
 	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
-	VBLENDMPS        Z1, Z2, K2, Z13
-	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
-	VDIVPS           Z1, Z13, Z1
+	VBLENDMPS        Z1, Z2, K2, Z1
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VDIVPS           Z2, Z1, Z1
 	VMULPS           Z1, Z0, Z0
 	VMOVUPS          Z0, K1, (BX)(DX*1)
 	ADDQ             $0x00000040, DX
@@ -4167,123 +4167,123 @@ abreast:
 	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z0, Z6
 	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z1, Z7
 	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z2, Z8
-	VMOVUPS          Z6, Z14
-	VMOVUPS          Z7, Z15
-	VMOVUPS          Z8, Z16
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z14, Z14
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z15, Z15
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z16, Z16
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z14, Z14
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z15, Z15
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z16, Z16
-	VBROADCASTSS     constants_avx512<>+0(SB), Z17
-	VMINPS           Z14, Z17, Z14
-	VBROADCASTSS     constants_avx512<>+0(SB), Z17
-	VMINPS           Z15, Z17, Z15
-	VBROADCASTSS     constants_avx512<>+0(SB), Z17
-	VMINPS           Z16, Z17, Z16
-	VBROADCASTSS     constants_avx512<>+64(SB), Z17
-	VMAXPS           Z14, Z17, Z14
-	VBROADCASTSS     constants_avx512<>+64(SB), Z17
-	VMAXPS           Z15, Z17, Z15
-	VBROADCASTSS     constants_avx512<>+64(SB), Z17
-	VMAXPS           Z16, Z17, Z16
-	VBROADCASTSS     constants_avx512<>+128(SB), Z17
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z14, Z17
-	VBROADCASTSS     constants_avx512<>+128(SB), Z18
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z15, Z18
-	VBROADCASTSS     constants_avx512<>+128(SB), Z19
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z16, Z19
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z17
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z14
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z15
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z16
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z14
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z15
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z16
-	VBROADCASTSS     constants_avx512<>+384(SB), Z20
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z14, Z20
-	VBROADCASTSS     constants_avx512<>+384(SB), Z21
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z15, Z21
-	VBROADCASTSS     constants_avx512<>+384(SB), Z22
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z16, Z22
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z14, Z20
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z15, Z21
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z16, Z22
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z14, Z20
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z15, Z21
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z16, Z22
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z14, Z20
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z15, Z21
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z16, Z22
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z14, Z20
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z15, Z21
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z16, Z22
-	VMULPS           Z14, Z14, Z23
-	VMULPS           Z15, Z15, Z24
-	VMULPS           Z16, Z16, Z25
-	VFMADD231PS      Z23, Z20, Z14
-	VFMADD231PS      Z24, Z21, Z15
-	VFMADD231PS      Z25, Z22, Z16
-	VADDPS.BCST      constants_avx512<>+768(SB), Z14, Z14
-	VADDPS.BCST      constants_avx512<>+768(SB), Z15, Z15
-	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z16
-	VSCALEFPS        Z17, Z14, Z14
-	VSCALEFPS        Z18, Z15, Z15
-	VSCALEFPS        Z19, Z16, Z16
+	VMOVUPS          Z6, Z9
+	VMOVUPS          Z7, Z10
+	VMOVUPS          Z8, Z11
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z9, Z9
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z10, Z10
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z11, Z11
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z9, Z9
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z10, Z10
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z11, Z11
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z9, Z12, Z9
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z10, Z12, Z10
+	VBROADCASTSS     constants_avx512<>+0(SB), Z12
+	VMINPS           Z11, Z12, Z11
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z9, Z12, Z9
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z10, Z12, Z10
+	VBROADCASTSS     constants_avx512<>+64(SB), Z12
+	VMAXPS           Z11, Z12, Z11
+	VBROADCASTSS     constants_avx512<>+128(SB), Z12
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z9, Z12
+	VBROADCASTSS     constants_avx512<>+128(SB), Z13
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z10, Z13
+	VBROADCASTSS     constants_avx512<>+128(SB), Z14
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z11, Z14
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z12, Z12
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z13, Z13
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z12, Z9
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z13, Z10
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z14, Z11
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z12, Z9
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z13, Z10
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z14, Z11
+	VBROADCASTSS     constants_avx512<>+384(SB), Z15
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z9, Z15
+	VBROADCASTSS     constants_avx512<>+384(SB), Z16
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z10, Z16
+	VBROADCASTSS     constants_avx512<>+384(SB), Z17
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z11, Z17
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z9, Z15
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z10, Z16
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z11, Z17
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z9, Z15
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z10, Z16
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z11, Z17
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z9, Z15
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z10, Z16
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z11, Z17
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z9, Z15
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z10, Z16
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z11, Z17
+	VMULPS           Z9, Z9, Z18
+	VMULPS           Z10, Z10, Z19
+	VMULPS           Z11, Z11, Z20
+	VFMADD231PS      Z18, Z15, Z9
+	VFMADD231PS      Z19, Z16, Z10
+	VFMADD231PS      Z20, Z17, Z11
+	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
+	VADDPS.BCST      constants_avx512<>+768(SB), Z10, Z10
+	VADDPS.BCST      constants_avx512<>+768(SB), Z11, Z11
+	VSCALEFPS        Z12, Z9, Z9
+	VSCALEFPS        Z13, Z10, Z10
+	VSCALEFPS        Z14, Z11, Z11
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z6, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z7, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z8, K3
 	VBROADCASTSS     constants_avx512<>+768(SB), Z6
-	VBLENDMPS        Z6, Z14, K1, Z9
-	VBROADCASTSS     constants_avx512<>+768(SB), Z6
-	VBLENDMPS        Z6, Z15, K2, Z10
-	VBROADCASTSS     constants_avx512<>+768(SB), Z6
-	VBLENDMPS        Z6, Z16, K3, Z11
-	VADDPS.BCST      constants_avx512<>+768(SB), Z14, Z6
-	VADDPS.BCST      constants_avx512<>+768(SB), Z15, Z7
-	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z8
-	VDIVPS           Z6, Z9, Z6
-	VDIVPS           Z7, Z10, Z7
-	VDIVPS           Z8, Z11, Z8
-	VBROADCASTSS     constants_avx512<>+3328(SB), Z14
-	VMULPS           Z3, Z14, Z3
-	VBROADCASTSS     constants_avx512<>+3328(SB), Z14
-	VMULPS           Z4, Z14, Z4
-	VBROADCASTSS     constants_avx512<>+3328(SB), Z14
-	VMULPS           Z5, Z14, Z5
-	VBROADCASTSS     constants_avx512<>+3264(SB), Z14
-	VADDPS           Z3, Z14, Z3
-	VBROADCASTSS     constants_avx512<>+3264(SB), Z14
-	VADDPS           Z4, Z14, Z4
-	VBROADCASTSS     constants_avx512<>+3264(SB), Z14
-	VADDPS           Z5, Z14, Z5
-	VMOVUPS          (SI)(DX*1), Z14
-	VMOVUPS          64(SI)(DX*1), Z15
-	VMOVUPS          128(SI)(DX*1), Z16
+	VBLENDMPS        Z6, Z9, K1, Z6
+	VBROADCASTSS     constants_avx512<>+768(SB), Z7
+	VBLENDMPS        Z7, Z10, K2, Z7
+	VBROADCASTSS     constants_avx512<>+768(SB), Z8
+	VBLENDMPS        Z8, Z11, K3, Z8
+	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
+	VADDPS.BCST      constants_avx512<>+768(SB), Z10, Z10
+	VADDPS.BCST      constants_avx512<>+768(SB), Z11, Z11
+	VDIVPS           Z9, Z6, Z6
+	VDIVPS           Z10, Z7, Z7
+	VDIVPS           Z11, Z8, Z8
+	VBROADCASTSS     constants_avx512<>+3328(SB), Z9
+	VMULPS           Z3, Z9, Z3
+	VBROADCASTSS     constants_avx512<>+3328(SB), Z9
+	VMULPS           Z4, Z9, Z4
+	VBROADCASTSS     constants_avx512<>+3328(SB), Z9
+	VMULPS           Z5, Z9, Z5
+	VBROADCASTSS     constants_avx512<>+3264(SB), Z9
+	VADDPS           Z3, Z9, Z3
+	VBROADCASTSS     constants_avx512<>+3264(SB), Z9
+	VADDPS           Z4, Z9, Z4
+	VBROADCASTSS     constants_avx512<>+3264(SB), Z9
+	VADDPS           Z5, Z9, Z5
+	VMOVUPS          (SI)(DX*1), Z9
+	VMOVUPS          64(SI)(DX*1), Z10
+	VMOVUPS          128(SI)(DX*1), Z11
 	VMULPS           Z6, Z0, Z0
 	VMULPS           Z7, Z1, Z1
 	VMULPS           Z8, Z2, Z2
-	VBROADCASTSS     constants_avx512<>+768(SB), Z17
-	VSUBPS           Z6, Z17, Z17
-	VBROADCASTSS     constants_avx512<>+768(SB), Z18
-	VSUBPS           Z7, Z18, Z18
-	VBROADCASTSS     constants_avx512<>+768(SB), Z19
-	VSUBPS           Z8, Z19, Z19
-	VMULPS           Z17, Z0, Z0
-	VMULPS           Z18, Z1, Z1
-	VMULPS           Z19, Z2, Z2
+	VBROADCASTSS     constants_avx512<>+768(SB), Z12
+	VSUBPS           Z6, Z12, Z12
+	VBROADCASTSS     constants_avx512<>+768(SB), Z13
+	VSUBPS           Z7, Z13, Z13
+	VBROADCASTSS     constants_avx512<>+768(SB), Z14
+	VSUBPS           Z8, Z14, Z14
+	VMULPS           Z12, Z0, Z0
+	VMULPS           Z13, Z1, Z1
+	VMULPS           Z14, Z2, Z2
 	VMULPS           Z3, Z0, Z0
 	VMULPS           Z4, Z1, Z1
 	VMULPS           Z5, Z2, Z2
 	VADDPS           Z0, Z6, Z0
 	VADDPS           Z1, Z7, Z1
 	VADDPS           Z2, Z8, Z2
-	VMULPS           Z0, Z14, Z0
-	VMULPS           Z1, Z15, Z1
-	VMULPS           Z2, Z16, Z2
+	VMULPS           Z0, Z9, Z0
+	VMULPS           Z1, Z10, Z1
+	VMULPS           Z2, Z11, Z2
 	VMOVUPS          Z0, (BX)(DX*1)
 	VMOVUPS          Z1, 64(BX)(DX*1)
 	VMOVUPS          Z2, 128(BX)(DX*1)
@@ -4329,9 +4329,9 @@ loop:
 	VSCALEFPS        Z4, Z3, Z3
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
-	VBLENDMPS        Z2, Z3, K1, Z12
-	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z2
-	VDIVPS           Z2, Z12, Z2
+	VBLENDMPS        Z2, Z3, K1, Z2
+	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
+	VDIVPS           Z3, Z2, Z2
 	VBROADCASTSS     constants_avx512<>+3328(SB), Z3
 	VMULPS           Z1, Z3, Z1
 	VBROADCASTSS     constants_avx512<>+3264(SB), Z3
@@ -4387,9 +4387,9 @@ rest:
 	VSCALEFPS        Z4, Z3, Z3
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
-	VBLENDMPS        Z2, Z3, K2, Z13
-	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z2
-	VDIVPS           Z2, Z13, Z2
+	VBLENDMPS        Z2, Z3, K2, Z2
+	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
+	VDIVPS           Z3, Z2, Z2
 	VBROADCASTSS     constants_avx512<>+3328(SB), Z3
 	VMULPS           Z1, Z3, Z1
 	VBROADCASTSS     constants_avx512<>+3264(SB), Z3
@@ -4416,7 +4416,7 @@ TEXT ·vecSum_avx512(SB), $0-8
 	MOVQ    (AX), CX
 	XORQ    DX, DX
 	MOVQ    8(AX), BX
-	VMOVUPS 160(AX), Z0
+	VMOVUPS 168(AX), Z0
 	SUBQ    $0x10, CX
 	JLT     rest
 
@@ -4442,7 +4442,7 @@ rest:
 	ADDQ       $0x00000040, DX
 
 done:
-	VMOVUPS Z0, 160(AX)
+	VMOVUPS Z0, 168(AX)
 	VZEROUPPER
 	RET
 
@@ -4454,7 +4454,7 @@ TEXT ·vecDot_avx512(SB), $0-8
 	XORQ    DX, DX
 	MOVQ    8(AX), BX
 	MOVQ    16(AX), SI
-	VMOVUPS 160(AX), Z0
+	VMOVUPS 168(AX), Z0
 	SUBQ    $0x10, CX
 	JLT     rest
 
@@ -4484,7 +4484,7 @@ rest:
 	ADDQ        $0x00000040, DX
 
 done:
-	VMOVUPS Z0, 160(AX)
+	VMOVUPS Z0, 168(AX)
 	VZEROUPPER
 	RET
 
@@ -4495,7 +4495,7 @@ TEXT ·vecMax_avx512(SB), $0-8
 	MOVQ    (AX), CX
 	XORQ    DX, DX
 	MOVQ    8(AX), BX
-	VMOVUPS 160(AX), Z0
+	VMOVUPS 168(AX), Z0
 	SUBQ    $0x10, CX
 	JLT     rest
 
@@ -4521,7 +4521,7 @@ rest:
 	ADDQ       $0x00000040, DX
 
 done:
-	VMOVUPS Z0, 160(AX)
+	VMOVUPS Z0, 168(AX)
 	VZEROUPPER
 	RET
 
@@ -4532,7 +4532,7 @@ TEXT ·vecMaxAbs_avx512(SB), $0-8
 	MOVQ    (AX), CX
 	XORQ    DX, DX
 	MOVQ    8(AX), BX
-	VMOVUPS 160(AX), Z0
+	VMOVUPS 168(AX), Z0
 	SUBQ    $0x10, CX
 	JLT     rest
 
@@ -4560,7 +4560,7 @@ rest:
 	ADDQ        $0x00000040, DX
 
 done:
-	VMOVUPS Z0, 160(AX)
+	VMOVUPS Z0, 168(AX)
 	VZEROUPPER
 	RET
 
@@ -4573,7 +4573,7 @@ TEXT ·vecExpSum_avx512(SB), $0-8
 	MOVQ         56(AX), BX
 	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
-	VMOVUPS      160(AX), Z1
+	VMOVUPS      168(AX), Z1
 	SUBQ         $0x40, CX
 	JLT          few
 
@@ -4753,7 +4753,7 @@ rest:
 	ADDQ             $0x00000040, DX
 
 done:
-	VMOVUPS Z1, 160(AX)
+	VMOVUPS Z1, 168(AX)
 	VZEROUPPER
 	RET
 
@@ -4804,12 +4804,12 @@ done:
 	VMAXPS     Z1, Z0, Z0
 	VSHUFPS    $0xb1, Z0, Z0, Z1
 	VMAXPS     Z1, Z0, Z0
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X0, (CX)(SI*4)
-	ADDQ       304(AX), BX
-	ADDQ       296(AX), DI
+	ADDQ       312(AX), BX
+	ADDQ       304(AX), DI
 	INCQ       SI
-	CMPQ       SI, 288(AX)
+	CMPQ       SI, 296(AX)
 	JLT        row
 	VZEROUPPER
 	RET
@@ -4827,7 +4827,7 @@ TEXT ·vecRowsExpSum_avx512(SB), $0-8
 	MOVQ         CX, R8
 
 row:
-	MOVQ         344(AX), CX
+	MOVQ         352(AX), CX
 	VBROADCASTSS (CX)(DI*4), Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z1
 	MOVQ         R8, CX
@@ -5019,13 +5019,13 @@ done:
 	VADDPS     Z0, Z1, Z1
 	VSHUFPS    $0xb1, Z1, Z1, Z0
 	VADDPS     Z0, Z1, Z1
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X1, (CX)(DI*4)
-	ADDQ       336(AX), BX
-	ADDQ       304(AX), SI
-	ADDQ       296(AX), R8
+	ADDQ       344(AX), BX
+	ADDQ       312(AX), SI
+	ADDQ       304(AX), R8
 	INCQ       DI
-	CMPQ       DI, 288(AX)
+	CMPQ       DI, 296(AX)
 	JLT        row
 	VZEROUPPER
 	RET
@@ -5043,7 +5043,7 @@ TEXT ·vecRowsScale_avx512(SB), $0-8
 	MOVQ         CX, R8
 
 row:
-	MOVQ         344(AX), CX
+	MOVQ         352(AX), CX
 	VBROADCASTSS (CX)(DI*4), Z0
 	MOVQ         R8, CX
 	XORQ         DX, DX
@@ -5074,11 +5074,11 @@ rest:
 	ADDQ       $0x00000040, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 296(AX), R8
+	ADDQ 344(AX), BX
+	ADDQ 312(AX), SI
+	ADDQ 304(AX), R8
 	INCQ DI
-	CMPQ DI, 288(AX)
+	CMPQ DI, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -5135,13 +5135,13 @@ done:
 	VADDPS     Z1, Z0, Z0
 	VSHUFPS    $0xb1, Z0, Z0, Z1
 	VADDPS     Z1, Z0, Z0
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X0, (CX)(DI*4)
-	ADDQ       304(AX), BX
-	ADDQ       312(AX), SI
-	ADDQ       296(AX), R8
+	ADDQ       312(AX), BX
+	ADDQ       320(AX), SI
+	ADDQ       304(AX), R8
 	INCQ       DI
-	CMPQ       DI, 288(AX)
+	CMPQ       DI, 296(AX)
 	JLT        row
 	VZEROUPPER
 	RET
@@ -5160,7 +5160,7 @@ TEXT ·vecRowsSoftmaxBack_avx512(SB), $0-8
 	MOVQ         CX, R9
 
 row:
-	MOVQ         344(AX), CX
+	MOVQ         352(AX), CX
 	VBROADCASTSS (CX)(R8*4), Z0
 	MOVQ         R9, CX
 	XORQ         DX, DX
@@ -5197,12 +5197,12 @@ rest:
 	ADDQ       $0x00000040, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 312(AX), DI
-	ADDQ 296(AX), R9
+	ADDQ 344(AX), BX
+	ADDQ 312(AX), SI
+	ADDQ 320(AX), DI
+	ADDQ 304(AX), R9
 	INCQ R8
-	CMPQ R8, 288(AX)
+	CMPQ R8, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -5253,11 +5253,11 @@ rest:
 	ADDQ       $0x00000040, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 296(AX), R8
+	ADDQ 344(AX), BX
+	ADDQ 312(AX), SI
+	ADDQ 304(AX), R8
 	INCQ DI
-	CMPQ DI, 288(AX)
+	CMPQ DI, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -5321,15 +5321,15 @@ rest:
 	ADDQ      $0x00000040, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 336(AX), SI
-	ADDQ 328(AX), DI
-	ADDQ 304(AX), R8
-	ADDQ 312(AX), R9
-	ADDQ 320(AX), R10
-	ADDQ 296(AX), R12
+	ADDQ 344(AX), BX
+	ADDQ 344(AX), SI
+	ADDQ 336(AX), DI
+	ADDQ 312(AX), R8
+	ADDQ 320(AX), R9
+	ADDQ 328(AX), R10
+	ADDQ 304(AX), R12
 	INCQ R11
-	CMPQ R11, 288(AX)
+	CMPQ R11, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -5384,7 +5384,7 @@ TEXT ·vecSquares_avx512(SB), $0-8
 	XORQ         DX, DX
 	MOVQ         8(AX), BX
 	VBROADCASTSS 88(AX), Z0
-	VMOVUPS      160(AX), Z1
+	VMOVUPS      168(AX), Z1
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -5412,7 +5412,7 @@ rest:
 	ADDQ        $0x00000040, DX
 
 done:
-	VMOVUPS Z1, 160(AX)
+	VMOVUPS Z1, 168(AX)
 	VZEROUPPER
 	RET
 
@@ -6600,8 +6600,8 @@ TEXT ·vecPlaneSums_avx512(SB), $0-8
 	MOVQ         8(AX), BX
 	MOVQ         16(AX), SI
 	VBROADCASTSS 88(AX), Z0
-	VMOVUPS      160(AX), Z1
-	VMOVUPS      224(AX), Z2
+	VMOVUPS      168(AX), Z1
+	VMOVUPS      232(AX), Z2
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -6637,8 +6637,8 @@ rest:
 	ADDQ        $0x00000040, DX
 
 done:
-	VMOVUPS Z1, 160(AX)
-	VMOVUPS Z2, 224(AX)
+	VMOVUPS Z1, 168(AX)
+	VMOVUPS Z2, 232(AX)
 	VZEROUPPER
 	RET
 
@@ -6813,8 +6813,8 @@ TEXT ·vecPlaneSumsReLU_avx512(SB), $0-8
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	VMOVUPS      160(AX), Z3
-	VMOVUPS      224(AX), Z4
+	VMOVUPS      168(AX), Z3
+	VMOVUPS      232(AX), Z4
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -6860,8 +6860,8 @@ rest:
 	ADDQ         $0x00000040, DX
 
 done:
-	VMOVUPS Z3, 160(AX)
-	VMOVUPS Z4, 224(AX)
+	VMOVUPS Z3, 168(AX)
+	VMOVUPS Z4, 232(AX)
 	VZEROUPPER
 	RET
 
@@ -7129,8 +7129,8 @@ TEXT ·vecPlaneSumsReLU6_avx512(SB), $0-8
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	VMOVUPS      160(AX), Z3
-	VMOVUPS      224(AX), Z4
+	VMOVUPS      168(AX), Z3
+	VMOVUPS      232(AX), Z4
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -7180,8 +7180,8 @@ rest:
 	ADDQ         $0x00000040, DX
 
 done:
-	VMOVUPS Z3, 160(AX)
-	VMOVUPS Z4, 224(AX)
+	VMOVUPS Z3, 168(AX)
+	VMOVUPS Z4, 232(AX)
 	VZEROUPPER
 	RET
 
@@ -7378,7 +7378,7 @@ TEXT ·vecCentre_avx512(SB), $0-8
 	MOVQ         56(AX), BX
 	MOVQ         8(AX), SI
 	VBROADCASTSS 88(AX), Z0
-	VMOVUPS      160(AX), Z1
+	VMOVUPS      168(AX), Z1
 	SUBQ         $0x10, CX
 	JLT          rest
 
@@ -7410,7 +7410,7 @@ rest:
 	ADDQ        $0x00000040, DX
 
 done:
-	VMOVUPS Z1, 160(AX)
+	VMOVUPS Z1, 168(AX)
 	VZEROUPPER
 	RET
 
@@ -7481,8 +7481,8 @@ TEXT ·vecNormSums_avx512(SB), $0-8
 	MOVQ    8(AX), BX
 	MOVQ    16(AX), SI
 	MOVQ    24(AX), DI
-	VMOVUPS 160(AX), Z0
-	VMOVUPS 224(AX), Z1
+	VMOVUPS 168(AX), Z0
+	VMOVUPS 232(AX), Z1
 	SUBQ    $0x10, CX
 	JLT     rest
 
@@ -7522,8 +7522,8 @@ rest:
 	ADDQ        $0x00000040, DX
 
 done:
-	VMOVUPS Z0, 160(AX)
-	VMOVUPS Z1, 224(AX)
+	VMOVUPS Z0, 168(AX)
+	VMOVUPS Z1, 232(AX)
 	VZEROUPPER
 	RET
 
@@ -7877,53 +7877,158 @@ TEXT ·vecMomentum_avx512(SB), $0-8
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	SUBQ         $0x10, CX
-	JLT          rest
+	VBROADCASTSS 160(AX), Z3
+	SUBQ         $0x40, CX
+	JLT          few
+
+abreast:
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	PREFETCHT0   2240(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2112(R8)(DX*1)
+	PREFETCHT0   2176(R8)(DX*1)
+	PREFETCHT0   2240(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
+	PREFETCHT0   2176(R9)(DX*1)
+	PREFETCHT0   2240(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2240(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2240(SI)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z4
+	VMOVUPS      64(DI)(DX*1), Z5
+	VMOVUPS      128(DI)(DX*1), Z6
+	VMOVUPS      192(DI)(DX*1), Z7
+	VMOVUPS      (R8)(DX*1), Z8
+	VMOVUPS      64(R8)(DX*1), Z9
+	VMOVUPS      128(R8)(DX*1), Z10
+	VMOVUPS      192(R8)(DX*1), Z11
+	VMULPS       Z4, Z1, Z12
+	VMULPS       Z5, Z1, Z13
+	VMULPS       Z6, Z1, Z14
+	VMULPS       Z7, Z1, Z15
+	VADDPS       Z12, Z8, Z8
+	VADDPS       Z13, Z9, Z9
+	VADDPS       Z14, Z10, Z10
+	VADDPS       Z15, Z11, Z11
+	VMOVUPS      (R9)(DX*1), Z12
+	VMOVUPS      64(R9)(DX*1), Z13
+	VMOVUPS      128(R9)(DX*1), Z14
+	VMOVUPS      192(R9)(DX*1), Z15
+	VMULPS       Z12, Z2, Z12
+	VMULPS       Z13, Z2, Z13
+	VMULPS       Z14, Z2, Z14
+	VMULPS       Z15, Z2, Z15
+	VADDPS       Z8, Z12, Z8
+	VADDPS       Z9, Z13, Z9
+	VADDPS       Z10, Z14, Z10
+	VADDPS       Z11, Z15, Z11
+	VMOVUPS      Z8, Z12
+	VMOVUPS      Z9, Z13
+	VMOVUPS      Z10, Z14
+	VMOVUPS      Z11, Z15
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z12, Z12
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z13, Z13
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z14, Z14
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z15, Z15
+	VCMPPS       $0x11, Z3, Z12, K1
+	VCMPPS       $0x11, Z3, Z13, K2
+	VCMPPS       $0x11, Z3, Z14, K3
+	VCMPPS       $0x11, Z3, Z15, K4
+	VBROADCASTSS constants_avx512<>+1728(SB), Z12
+	VBLENDMPS    Z12, Z8, K1, Z12
+	VBROADCASTSS constants_avx512<>+1728(SB), Z13
+	VBLENDMPS    Z13, Z9, K2, Z13
+	VBROADCASTSS constants_avx512<>+1728(SB), Z14
+	VBLENDMPS    Z14, Z10, K3, Z14
+	VBROADCASTSS constants_avx512<>+1728(SB), Z15
+	VBLENDMPS    Z15, Z11, K4, Z15
+	VMULPS       Z8, Z0, Z8
+	VMULPS       Z9, Z0, Z9
+	VMULPS       Z10, Z0, Z10
+	VMULPS       Z11, Z0, Z11
+	VSUBPS       Z8, Z4, Z4
+	VSUBPS       Z9, Z5, Z5
+	VSUBPS       Z10, Z6, Z6
+	VSUBPS       Z11, Z7, Z7
+	VMOVUPS      Z12, (SI)(DX*1)
+	VMOVUPS      Z4, (BX)(DX*1)
+	VMOVUPS      Z13, 64(SI)(DX*1)
+	VMOVUPS      Z5, 64(BX)(DX*1)
+	VMOVUPS      Z14, 128(SI)(DX*1)
+	VMOVUPS      Z6, 128(BX)(DX*1)
+	VMOVUPS      Z15, 192(SI)(DX*1)
+	VMOVUPS      Z7, 192(BX)(DX*1)
+	ADDQ         $0x00000100, DX
+	SUBQ         $0x40, CX
+	JGE          abreast
+
+few:
+	ADDQ $0x40, CX
+	SUBQ $0x10, CX
+	JLT  rest
 
 loop:
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (DI)(DX*1), Z3
-	VMOVUPS    (R8)(DX*1), Z4
-	VMULPS     Z3, Z1, Z5
-	VADDPS     Z5, Z4, Z4
-	VMOVUPS    (R9)(DX*1), Z5
-	VMULPS     Z5, Z2, Z5
-	VADDPS     Z4, Z5, Z4
-	VMULPS     Z4, Z0, Z5
-	VSUBPS     Z5, Z3, Z3
-	VMOVUPS    Z4, (SI)(DX*1)
-	VMOVUPS    Z3, (BX)(DX*1)
-	ADDQ       $0x00000040, DX
-	SUBQ       $0x10, CX
-	JGE        loop
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z4
+	VMOVUPS      (R8)(DX*1), Z5
+	VMULPS       Z4, Z1, Z6
+	VADDPS       Z6, Z5, Z5
+	VMOVUPS      (R9)(DX*1), Z6
+	VMULPS       Z6, Z2, Z6
+	VADDPS       Z5, Z6, Z5
+	VMOVUPS      Z5, Z6
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z6, Z6
+	VCMPPS       $0x11, Z3, Z6, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z6
+	VBLENDMPS    Z6, Z5, K1, Z6
+	VMULPS       Z5, Z0, Z5
+	VSUBPS       Z5, Z4, Z4
+	VMOVUPS      Z6, (SI)(DX*1)
+	VMOVUPS      Z4, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
 
 rest:
-	ADDQ       $0x10, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	KMOVW      (CX), K1
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS.Z  (DI)(DX*1), K1, Z3
-	VMOVUPS.Z  (R8)(DX*1), K1, Z4
-	VMULPS     Z3, Z1, Z1
-	VADDPS     Z1, Z4, Z1
-	VMOVUPS.Z  (R9)(DX*1), K1, Z4
-	VMULPS     Z4, Z2, Z2
-	VADDPS     Z1, Z2, Z1
-	VMULPS     Z1, Z0, Z0
-	VSUBPS     Z0, Z3, Z0
-	VMOVUPS    Z1, K1, (SI)(DX*1)
-	VMOVUPS    Z0, K1, (BX)(DX*1)
-	ADDQ       $0x00000040, DX
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (DI)(DX*1), K1, Z4
+	VMOVUPS.Z    (R8)(DX*1), K1, Z5
+	VMULPS       Z4, Z1, Z1
+	VADDPS       Z1, Z5, Z1
+	VMOVUPS.Z    (R9)(DX*1), K1, Z5
+	VMULPS       Z5, Z2, Z2
+	VADDPS       Z1, Z2, Z1
+	VMOVUPS      Z1, Z2
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z2, Z2
+	VCMPPS       $0x11, Z3, Z2, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VBLENDMPS    Z2, Z1, K2, Z2
+	VMULPS       Z1, Z0, Z0
+	VSUBPS       Z0, Z4, Z0
+	VMOVUPS      Z2, K1, (SI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
 
 done:
 	VZEROUPPER
@@ -7943,57 +8048,170 @@ TEXT ·vecNesterov_avx512(SB), $0-8
 	VBROADCASTSS 88(AX), Z0
 	VBROADCASTSS 96(AX), Z1
 	VBROADCASTSS 104(AX), Z2
-	SUBQ         $0x10, CX
-	JLT          rest
+	VBROADCASTSS 160(AX), Z3
+	SUBQ         $0x40, CX
+	JLT          few
+
+abreast:
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	PREFETCHT0   2240(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2112(R8)(DX*1)
+	PREFETCHT0   2176(R8)(DX*1)
+	PREFETCHT0   2240(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
+	PREFETCHT0   2176(R9)(DX*1)
+	PREFETCHT0   2240(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2240(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2240(SI)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z4
+	VMOVUPS      64(DI)(DX*1), Z5
+	VMOVUPS      128(DI)(DX*1), Z6
+	VMOVUPS      192(DI)(DX*1), Z7
+	VMOVUPS      (R8)(DX*1), Z8
+	VMOVUPS      64(R8)(DX*1), Z9
+	VMOVUPS      128(R8)(DX*1), Z10
+	VMOVUPS      192(R8)(DX*1), Z11
+	VMULPS       Z4, Z1, Z12
+	VMULPS       Z5, Z1, Z13
+	VMULPS       Z6, Z1, Z14
+	VMULPS       Z7, Z1, Z15
+	VADDPS       Z12, Z8, Z8
+	VADDPS       Z13, Z9, Z9
+	VADDPS       Z14, Z10, Z10
+	VADDPS       Z15, Z11, Z11
+	VMOVUPS      (R9)(DX*1), Z12
+	VMOVUPS      64(R9)(DX*1), Z13
+	VMOVUPS      128(R9)(DX*1), Z14
+	VMOVUPS      192(R9)(DX*1), Z15
+	VMULPS       Z12, Z2, Z12
+	VMULPS       Z13, Z2, Z13
+	VMULPS       Z14, Z2, Z14
+	VMULPS       Z15, Z2, Z15
+	VADDPS       Z8, Z12, Z12
+	VADDPS       Z9, Z13, Z13
+	VADDPS       Z10, Z14, Z14
+	VADDPS       Z11, Z15, Z15
+	VMOVUPS      Z12, Z16
+	VMOVUPS      Z13, Z17
+	VMOVUPS      Z14, Z18
+	VMOVUPS      Z15, Z19
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z16, Z16
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z17, Z17
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z18, Z18
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z19, Z19
+	VCMPPS       $0x11, Z3, Z16, K1
+	VCMPPS       $0x11, Z3, Z17, K2
+	VCMPPS       $0x11, Z3, Z18, K3
+	VCMPPS       $0x11, Z3, Z19, K4
+	VBROADCASTSS constants_avx512<>+1728(SB), Z16
+	VBLENDMPS    Z16, Z12, K1, Z16
+	VBROADCASTSS constants_avx512<>+1728(SB), Z17
+	VBLENDMPS    Z17, Z13, K2, Z17
+	VBROADCASTSS constants_avx512<>+1728(SB), Z18
+	VBLENDMPS    Z18, Z14, K3, Z18
+	VBROADCASTSS constants_avx512<>+1728(SB), Z19
+	VBLENDMPS    Z19, Z15, K4, Z19
+	VMULPS       Z12, Z2, Z12
+	VMULPS       Z13, Z2, Z13
+	VMULPS       Z14, Z2, Z14
+	VMULPS       Z15, Z2, Z15
+	VADDPS       Z12, Z8, Z8
+	VADDPS       Z13, Z9, Z9
+	VADDPS       Z14, Z10, Z10
+	VADDPS       Z15, Z11, Z11
+	VMULPS       Z8, Z0, Z8
+	VMULPS       Z9, Z0, Z9
+	VMULPS       Z10, Z0, Z10
+	VMULPS       Z11, Z0, Z11
+	VSUBPS       Z8, Z4, Z4
+	VSUBPS       Z9, Z5, Z5
+	VSUBPS       Z10, Z6, Z6
+	VSUBPS       Z11, Z7, Z7
+	VMOVUPS      Z16, (SI)(DX*1)
+	VMOVUPS      Z4, (BX)(DX*1)
+	VMOVUPS      Z17, 64(SI)(DX*1)
+	VMOVUPS      Z5, 64(BX)(DX*1)
+	VMOVUPS      Z18, 128(SI)(DX*1)
+	VMOVUPS      Z6, 128(BX)(DX*1)
+	VMOVUPS      Z19, 192(SI)(DX*1)
+	VMOVUPS      Z7, 192(BX)(DX*1)
+	ADDQ         $0x00000100, DX
+	SUBQ         $0x40, CX
+	JGE          abreast
+
+few:
+	ADDQ $0x40, CX
+	SUBQ $0x10, CX
+	JLT  rest
 
 loop:
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (DI)(DX*1), Z3
-	VMOVUPS    (R8)(DX*1), Z4
-	VMULPS     Z3, Z1, Z5
-	VADDPS     Z5, Z4, Z4
-	VMOVUPS    (R9)(DX*1), Z5
-	VMULPS     Z5, Z2, Z5
-	VADDPS     Z4, Z5, Z5
-	VMULPS     Z5, Z2, Z6
-	VADDPS     Z6, Z4, Z4
-	VMULPS     Z4, Z0, Z4
-	VSUBPS     Z4, Z3, Z3
-	VMOVUPS    Z5, (SI)(DX*1)
-	VMOVUPS    Z3, (BX)(DX*1)
-	ADDQ       $0x00000040, DX
-	SUBQ       $0x10, CX
-	JGE        loop
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z4
+	VMOVUPS      (R8)(DX*1), Z5
+	VMULPS       Z4, Z1, Z6
+	VADDPS       Z6, Z5, Z5
+	VMOVUPS      (R9)(DX*1), Z6
+	VMULPS       Z6, Z2, Z6
+	VADDPS       Z5, Z6, Z6
+	VMOVUPS      Z6, Z7
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z7, Z7
+	VCMPPS       $0x11, Z3, Z7, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z7
+	VBLENDMPS    Z7, Z6, K1, Z7
+	VMULPS       Z6, Z2, Z6
+	VADDPS       Z6, Z5, Z5
+	VMULPS       Z5, Z0, Z5
+	VSUBPS       Z5, Z4, Z4
+	VMOVUPS      Z7, (SI)(DX*1)
+	VMOVUPS      Z4, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
 
 rest:
-	ADDQ       $0x10, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	KMOVW      (CX), K1
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS.Z  (DI)(DX*1), K1, Z3
-	VMOVUPS.Z  (R8)(DX*1), K1, Z4
-	VMULPS     Z3, Z1, Z1
-	VADDPS     Z1, Z4, Z1
-	VMOVUPS.Z  (R9)(DX*1), K1, Z4
-	VMULPS     Z4, Z2, Z4
-	VADDPS     Z1, Z4, Z4
-	VMULPS     Z4, Z2, Z2
-	VADDPS     Z2, Z1, Z1
-	VMULPS     Z1, Z0, Z0
-	VSUBPS     Z0, Z3, Z0
-	VMOVUPS    Z4, K1, (SI)(DX*1)
-	VMOVUPS    Z0, K1, (BX)(DX*1)
-	ADDQ       $0x00000040, DX
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (DI)(DX*1), K1, Z4
+	VMOVUPS.Z    (R8)(DX*1), K1, Z5
+	VMULPS       Z4, Z1, Z1
+	VADDPS       Z1, Z5, Z1
+	VMOVUPS.Z    (R9)(DX*1), K1, Z5
+	VMULPS       Z5, Z2, Z5
+	VADDPS       Z1, Z5, Z5
+	VMOVUPS      Z5, Z6
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z6, Z6
+	VCMPPS       $0x11, Z3, Z6, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z3
+	VBLENDMPS    Z3, Z5, K2, Z3
+	VMULPS       Z5, Z2, Z2
+	VADDPS       Z2, Z1, Z1
+	VMULPS       Z1, Z0, Z0
+	VSUBPS       Z0, Z4, Z0
+	VMOVUPS      Z3, K1, (SI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
 
 done:
 	VZEROUPPER
@@ -8021,103 +8239,134 @@ TEXT ·vecAdam_avx512(SB), $0-8
 	VBROADCASTSS 152(AX), Z6
 	VBROADCASTSS 128(AX), Z7
 	VBROADCASTSS 136(AX), Z8
+	VBROADCASTSS 160(AX), Z9
 	SUBQ         $0x30, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2112(R9)(DX*1)
-	PREFETCHT0 2176(R9)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2112(R10)(DX*1)
-	PREFETCHT0 2176(R10)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2112(R11)(DX*1)
-	PREFETCHT0 2176(R11)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2112(R8)(DX*1)
-	PREFETCHT0 2176(R8)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
-	PREFETCHT0 2176(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2176(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2112(DI)(DX*1)
-	PREFETCHT0 2176(DI)(DX*1)
-	VMOVUPS    (R9)(DX*1), Z9
-	VMOVUPS    64(R9)(DX*1), Z10
-	VMOVUPS    128(R9)(DX*1), Z11
-	VMOVUPS    (R10)(DX*1), Z12
-	VMOVUPS    64(R10)(DX*1), Z13
-	VMOVUPS    128(R10)(DX*1), Z14
-	VMULPS     Z9, Z0, Z15
-	VMULPS     Z10, Z0, Z16
-	VMULPS     Z11, Z0, Z17
-	VADDPS     Z15, Z12, Z12
-	VADDPS     Z16, Z13, Z13
-	VADDPS     Z17, Z14, Z14
-	VMOVUPS    (R11)(DX*1), Z15
-	VMOVUPS    64(R11)(DX*1), Z16
-	VMOVUPS    128(R11)(DX*1), Z17
-	VMULPS     Z15, Z1, Z15
-	VMULPS     Z16, Z1, Z16
-	VMULPS     Z17, Z1, Z17
-	VMULPS     Z12, Z2, Z18
-	VMULPS     Z13, Z2, Z19
-	VMULPS     Z14, Z2, Z20
-	VADDPS     Z18, Z15, Z15
-	VADDPS     Z19, Z16, Z16
-	VADDPS     Z20, Z17, Z17
-	VMOVUPS    (R8)(DX*1), Z18
-	VMOVUPS    64(R8)(DX*1), Z19
-	VMOVUPS    128(R8)(DX*1), Z20
-	VMULPS     Z18, Z3, Z18
-	VMULPS     Z19, Z3, Z19
-	VMULPS     Z20, Z3, Z20
-	VMULPS     Z12, Z12, Z12
-	VMULPS     Z13, Z13, Z13
-	VMULPS     Z14, Z14, Z14
-	VMULPS     Z12, Z4, Z12
-	VMULPS     Z13, Z4, Z13
-	VMULPS     Z14, Z4, Z14
-	VADDPS     Z12, Z18, Z12
-	VADDPS     Z13, Z19, Z13
-	VADDPS     Z14, Z20, Z14
-	VSQRTPS    Z12, Z18
-	VSQRTPS    Z13, Z19
-	VSQRTPS    Z14, Z20
-	VMULPS     Z5, Z18, Z18
-	VMULPS     Z5, Z19, Z19
-	VMULPS     Z5, Z20, Z20
-	VADDPS     Z6, Z18, Z18
-	VADDPS     Z6, Z19, Z19
-	VADDPS     Z6, Z20, Z20
-	VMULPS     Z9, Z7, Z9
-	VMULPS     Z10, Z7, Z10
-	VMULPS     Z11, Z7, Z11
-	VMULPS     Z15, Z8, Z21
-	VMULPS     Z16, Z8, Z22
-	VMULPS     Z17, Z8, Z23
-	VDIVPS     Z18, Z21, Z18
-	VDIVPS     Z19, Z22, Z19
-	VDIVPS     Z20, Z23, Z20
-	VSUBPS     Z18, Z9, Z9
-	VSUBPS     Z19, Z10, Z10
-	VSUBPS     Z20, Z11, Z11
-	VMOVUPS    Z9, (BX)(DX*1)
-	VMOVUPS    Z15, (SI)(DX*1)
-	VMOVUPS    Z12, (DI)(DX*1)
-	VMOVUPS    Z10, 64(BX)(DX*1)
-	VMOVUPS    Z16, 64(SI)(DX*1)
-	VMOVUPS    Z13, 64(DI)(DX*1)
-	VMOVUPS    Z11, 128(BX)(DX*1)
-	VMOVUPS    Z17, 128(SI)(DX*1)
-	VMOVUPS    Z14, 128(DI)(DX*1)
-	ADDQ       $0x000000c0, DX
-	SUBQ       $0x30, CX
-	JGE        abreast
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
+	PREFETCHT0   2176(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2112(R10)(DX*1)
+	PREFETCHT0   2176(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2112(R11)(DX*1)
+	PREFETCHT0   2176(R11)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2112(R8)(DX*1)
+	PREFETCHT0   2176(R8)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	VMOVUPS      (R9)(DX*1), Z10
+	VMOVUPS      64(R9)(DX*1), Z11
+	VMOVUPS      128(R9)(DX*1), Z12
+	VMOVUPS      (R10)(DX*1), Z13
+	VMOVUPS      64(R10)(DX*1), Z14
+	VMOVUPS      128(R10)(DX*1), Z15
+	VMULPS       Z10, Z0, Z16
+	VMULPS       Z11, Z0, Z17
+	VMULPS       Z12, Z0, Z18
+	VADDPS       Z16, Z13, Z13
+	VADDPS       Z17, Z14, Z14
+	VADDPS       Z18, Z15, Z15
+	VMOVUPS      (R11)(DX*1), Z16
+	VMOVUPS      64(R11)(DX*1), Z17
+	VMOVUPS      128(R11)(DX*1), Z18
+	VMULPS       Z16, Z1, Z16
+	VMULPS       Z17, Z1, Z17
+	VMULPS       Z18, Z1, Z18
+	VMULPS       Z13, Z2, Z19
+	VMULPS       Z14, Z2, Z20
+	VMULPS       Z15, Z2, Z21
+	VADDPS       Z19, Z16, Z16
+	VADDPS       Z20, Z17, Z17
+	VADDPS       Z21, Z18, Z18
+	VMOVUPS      (R8)(DX*1), Z19
+	VMOVUPS      64(R8)(DX*1), Z20
+	VMOVUPS      128(R8)(DX*1), Z21
+	VMULPS       Z19, Z3, Z19
+	VMULPS       Z20, Z3, Z20
+	VMULPS       Z21, Z3, Z21
+	VMULPS       Z13, Z13, Z13
+	VMULPS       Z14, Z14, Z14
+	VMULPS       Z15, Z15, Z15
+	VMULPS       Z13, Z4, Z13
+	VMULPS       Z14, Z4, Z14
+	VMULPS       Z15, Z4, Z15
+	VADDPS       Z13, Z19, Z13
+	VADDPS       Z14, Z20, Z14
+	VADDPS       Z15, Z21, Z15
+	VSQRTPS      Z13, Z19
+	VSQRTPS      Z14, Z20
+	VSQRTPS      Z15, Z21
+	VMULPS       Z5, Z19, Z19
+	VMULPS       Z5, Z20, Z20
+	VMULPS       Z5, Z21, Z21
+	VADDPS       Z6, Z19, Z19
+	VADDPS       Z6, Z20, Z20
+	VADDPS       Z6, Z21, Z21
+	VMULPS       Z10, Z7, Z10
+	VMULPS       Z11, Z7, Z11
+	VMULPS       Z12, Z7, Z12
+	VMULPS       Z16, Z8, Z22
+	VMULPS       Z17, Z8, Z23
+	VMULPS       Z18, Z8, Z24
+	VDIVPS       Z19, Z22, Z19
+	VDIVPS       Z20, Z23, Z20
+	VDIVPS       Z21, Z24, Z21
+	VSUBPS       Z19, Z10, Z10
+	VSUBPS       Z20, Z11, Z11
+	VSUBPS       Z21, Z12, Z12
+	VMOVUPS      Z16, Z19
+	VMOVUPS      Z17, Z20
+	VMOVUPS      Z18, Z21
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z19, Z19
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z20, Z20
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z21, Z21
+	VCMPPS       $0x11, Z9, Z19, K1
+	VCMPPS       $0x11, Z9, Z20, K2
+	VCMPPS       $0x11, Z9, Z21, K3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z19
+	VBLENDMPS    Z19, Z16, K1, Z19
+	VBROADCASTSS constants_avx512<>+1728(SB), Z16
+	VBLENDMPS    Z16, Z17, K2, Z16
+	VBROADCASTSS constants_avx512<>+1728(SB), Z17
+	VBLENDMPS    Z17, Z18, K3, Z17
+	VMOVUPS      Z13, Z18
+	VMOVUPS      Z14, Z20
+	VMOVUPS      Z15, Z21
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z18, Z18
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z20, Z20
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z21, Z21
+	VCMPPS       $0x11, Z9, Z18, K1
+	VCMPPS       $0x11, Z9, Z20, K2
+	VCMPPS       $0x11, Z9, Z21, K3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z18
+	VBLENDMPS    Z18, Z13, K1, Z18
+	VBROADCASTSS constants_avx512<>+1728(SB), Z13
+	VBLENDMPS    Z13, Z14, K2, Z13
+	VBROADCASTSS constants_avx512<>+1728(SB), Z14
+	VBLENDMPS    Z14, Z15, K3, Z14
+	VMOVUPS      Z10, (BX)(DX*1)
+	VMOVUPS      Z19, (SI)(DX*1)
+	VMOVUPS      Z18, (DI)(DX*1)
+	VMOVUPS      Z11, 64(BX)(DX*1)
+	VMOVUPS      Z16, 64(SI)(DX*1)
+	VMOVUPS      Z13, 64(DI)(DX*1)
+	VMOVUPS      Z12, 128(BX)(DX*1)
+	VMOVUPS      Z17, 128(SI)(DX*1)
+	VMOVUPS      Z14, 128(DI)(DX*1)
+	ADDQ         $0x000000c0, DX
+	SUBQ         $0x30, CX
+	JGE          abreast
 
 few:
 	ADDQ $0x30, CX
@@ -8125,77 +8374,144 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS    (R9)(DX*1), Z9
-	VMOVUPS    (R10)(DX*1), Z10
-	VMULPS     Z9, Z0, Z11
-	VADDPS     Z11, Z10, Z10
-	VMOVUPS    (R11)(DX*1), Z11
-	VMULPS     Z11, Z1, Z11
-	VMULPS     Z10, Z2, Z12
-	VADDPS     Z12, Z11, Z11
-	VMOVUPS    (R8)(DX*1), Z12
-	VMULPS     Z12, Z3, Z12
-	VMULPS     Z10, Z10, Z10
-	VMULPS     Z10, Z4, Z10
-	VADDPS     Z10, Z12, Z10
-	VSQRTPS    Z10, Z12
-	VMULPS     Z5, Z12, Z12
-	VADDPS     Z6, Z12, Z12
-	VMULPS     Z9, Z7, Z9
-	VMULPS     Z11, Z8, Z13
-	VDIVPS     Z12, Z13, Z12
-	VSUBPS     Z12, Z9, Z9
-	VMOVUPS    Z9, (BX)(DX*1)
-	VMOVUPS    Z11, (SI)(DX*1)
-	VMOVUPS    Z10, (DI)(DX*1)
-	ADDQ       $0x00000040, DX
-	SUBQ       $0x10, CX
-	JGE        loop
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	VMOVUPS      (R9)(DX*1), Z10
+	VMOVUPS      (R10)(DX*1), Z11
+	VMULPS       Z10, Z0, Z12
+	VADDPS       Z12, Z11, Z11
+	VMOVUPS      (R11)(DX*1), Z12
+	VMULPS       Z12, Z1, Z12
+	VMULPS       Z11, Z2, Z13
+	VADDPS       Z13, Z12, Z12
+	VMOVUPS      (R8)(DX*1), Z13
+	VMULPS       Z13, Z3, Z13
+	VMULPS       Z11, Z11, Z11
+	VMULPS       Z11, Z4, Z11
+	VADDPS       Z11, Z13, Z11
+	VSQRTPS      Z11, Z13
+	VMULPS       Z5, Z13, Z13
+	VADDPS       Z6, Z13, Z13
+	VMULPS       Z10, Z7, Z10
+	VMULPS       Z12, Z8, Z14
+	VDIVPS       Z13, Z14, Z13
+	VSUBPS       Z13, Z10, Z10
+	VMOVUPS      Z12, Z13
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z13, Z13
+	VCMPPS       $0x11, Z9, Z13, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z13
+	VBLENDMPS    Z13, Z12, K1, Z13
+	VMOVUPS      Z11, Z12
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z12, Z12
+	VCMPPS       $0x11, Z9, Z12, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z12
+	VBLENDMPS    Z12, Z11, K1, Z12
+	VMOVUPS      Z10, (BX)(DX*1)
+	VMOVUPS      Z13, (SI)(DX*1)
+	VMOVUPS      Z12, (DI)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
 
 rest:
-	ADDQ       $0x10, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	KMOVW      (CX), K1
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(R10)(DX*1)
-	PREFETCHT0 2048(R11)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	VMOVUPS.Z  (R9)(DX*1), K1, Z9
-	VMOVUPS.Z  (R10)(DX*1), K1, Z10
-	VMULPS     Z9, Z0, Z0
-	VADDPS     Z0, Z10, Z0
-	VMOVUPS.Z  (R11)(DX*1), K1, Z10
-	VMULPS     Z10, Z1, Z1
-	VMULPS     Z0, Z2, Z2
-	VADDPS     Z2, Z1, Z1
-	VMOVUPS.Z  (R8)(DX*1), K1, Z2
-	VMULPS     Z2, Z3, Z2
-	VMULPS     Z0, Z0, Z0
-	VMULPS     Z0, Z4, Z0
-	VADDPS     Z0, Z2, Z0
-	VSQRTPS    Z0, Z2
-	VMULPS     Z5, Z2, Z2
-	VADDPS     Z6, Z2, Z2
-	VMULPS     Z9, Z7, Z3
-	VMULPS     Z1, Z8, Z4
-	VDIVPS     Z2, Z4, Z2
-	VSUBPS     Z2, Z3, Z2
-	VMOVUPS    Z2, K1, (BX)(DX*1)
-	VMOVUPS    Z1, K1, (SI)(DX*1)
-	VMOVUPS    Z0, K1, (DI)(DX*1)
-	ADDQ       $0x00000040, DX
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(R11)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	VMOVUPS.Z    (R9)(DX*1), K1, Z10
+	VMOVUPS.Z    (R10)(DX*1), K1, Z11
+	VMULPS       Z10, Z0, Z0
+	VADDPS       Z0, Z11, Z0
+	VMOVUPS.Z    (R11)(DX*1), K1, Z11
+	VMULPS       Z11, Z1, Z1
+	VMULPS       Z0, Z2, Z2
+	VADDPS       Z2, Z1, Z1
+	VMOVUPS.Z    (R8)(DX*1), K1, Z2
+	VMULPS       Z2, Z3, Z2
+	VMULPS       Z0, Z0, Z0
+	VMULPS       Z0, Z4, Z0
+	VADDPS       Z0, Z2, Z0
+	VSQRTPS      Z0, Z2
+	VMULPS       Z5, Z2, Z2
+	VADDPS       Z6, Z2, Z2
+	VMULPS       Z10, Z7, Z3
+	VMULPS       Z1, Z8, Z4
+	VDIVPS       Z2, Z4, Z2
+	VSUBPS       Z2, Z3, Z2
+	VMOVUPS      Z1, Z3
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z3, Z3
+	VCMPPS       $0x11, Z9, Z3, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z3
+	VBLENDMPS    Z3, Z1, K2, Z3
+	VMOVUPS      Z0, Z1
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z1, Z1
+	VCMPPS       $0x11, Z9, Z1, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z1
+	VBLENDMPS    Z1, Z0, K2, Z1
+	VMOVUPS      Z2, K1, (BX)(DX*1)
+	VMOVUPS      Z3, K1, (SI)(DX*1)
+	VMOVUPS      Z1, K1, (DI)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecFlush_avx512(p *vector)
+// Requires: AVX, AVX512F, MMX+
+TEXT ·vecFlush_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         8(AX), SI
+	VBROADCASTSS 160(AX), Z0
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z1
+	VMOVUPS      Z1, Z2
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z2, Z2
+	VCMPPS       $0x11, Z0, Z2, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VBLENDMPS    Z2, Z1, K1, Z2
+	VMOVUPS      Z2, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VMOVUPS      Z1, Z2
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z2, Z2
+	VCMPPS       $0x11, Z0, Z2, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z0
+	VBLENDMPS    Z0, Z1, K2, Z0
+	VMOVUPS      Z0, K1, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
 
 done:
 	VZEROUPPER
@@ -9276,302 +9592,302 @@ abreast:
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z3
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z2, Z2
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z3, Z3
-	VBROADCASTSS     constants_avx512<>+0(SB), Z16
-	VMINPS           Z2, Z16, Z2
-	VBROADCASTSS     constants_avx512<>+0(SB), Z16
-	VMINPS           Z3, Z16, Z3
-	VBROADCASTSS     constants_avx512<>+64(SB), Z16
-	VMAXPS           Z2, Z16, Z2
-	VBROADCASTSS     constants_avx512<>+64(SB), Z16
-	VMAXPS           Z3, Z16, Z3
-	VBROADCASTSS     constants_avx512<>+128(SB), Z16
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z16
-	VBROADCASTSS     constants_avx512<>+128(SB), Z17
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z3, Z17
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z16
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z17
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z2
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z3
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z2
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z3
-	VBROADCASTSS     constants_avx512<>+384(SB), Z18
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z18
-	VBROADCASTSS     constants_avx512<>+384(SB), Z19
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z19
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z18
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z3, Z19
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z18
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z3, Z19
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z18
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z3, Z19
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z18
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z19
-	VMULPS           Z2, Z2, Z20
-	VMULPS           Z3, Z3, Z21
-	VFMADD231PS      Z20, Z18, Z2
-	VFMADD231PS      Z21, Z19, Z3
+	VBROADCASTSS     constants_avx512<>+0(SB), Z4
+	VMINPS           Z2, Z4, Z2
+	VBROADCASTSS     constants_avx512<>+0(SB), Z4
+	VMINPS           Z3, Z4, Z3
+	VBROADCASTSS     constants_avx512<>+64(SB), Z4
+	VMAXPS           Z2, Z4, Z2
+	VBROADCASTSS     constants_avx512<>+64(SB), Z4
+	VMAXPS           Z3, Z4, Z3
+	VBROADCASTSS     constants_avx512<>+128(SB), Z4
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z4
+	VBROADCASTSS     constants_avx512<>+128(SB), Z5
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z3, Z5
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z4, Z4
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z5, Z5
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z5, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z5, Z3
+	VBROADCASTSS     constants_avx512<>+384(SB), Z6
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z6
+	VBROADCASTSS     constants_avx512<>+384(SB), Z7
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z7
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z6
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z3, Z7
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z6
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z3, Z7
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z6
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z3, Z7
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z6
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z7
+	VMULPS           Z2, Z2, Z8
+	VMULPS           Z3, Z3, Z9
+	VFMADD231PS      Z8, Z6, Z2
+	VFMADD231PS      Z9, Z7, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
-	VSCALEFPS        Z16, Z2, Z2
-	VSCALEFPS        Z17, Z3, Z3
+	VSCALEFPS        Z4, Z2, Z2
+	VSCALEFPS        Z5, Z3, Z3
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z2, K1, Z4
-	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z3, K2, Z5
-	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z0
-	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z1
-	VDIVPS           Z0, Z4, Z0
-	VDIVPS           Z1, Z5, Z1
+	VBLENDMPS        Z0, Z2, K1, Z0
+	VBROADCASTSS     constants_avx512<>+768(SB), Z1
+	VBLENDMPS        Z1, Z3, K2, Z1
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
+	VDIVPS           Z2, Z0, Z0
+	VDIVPS           Z3, Z1, Z1
 	VMOVUPS          (R11)(DX*1), Z2
 	VMOVUPS          64(R11)(DX*1), Z3
-	VMOVUPS          Z2, Z16
-	VMOVUPS          Z3, Z17
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z16, Z16
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z17, Z17
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z16, Z16
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z17, Z17
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z16, Z18, Z16
-	VBROADCASTSS     constants_avx512<>+0(SB), Z18
-	VMINPS           Z17, Z18, Z17
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z16, Z18, Z16
-	VBROADCASTSS     constants_avx512<>+64(SB), Z18
-	VMAXPS           Z17, Z18, Z17
-	VBROADCASTSS     constants_avx512<>+128(SB), Z18
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z16, Z18
-	VBROADCASTSS     constants_avx512<>+128(SB), Z19
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z17, Z19
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z16
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z17
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z16
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z17
-	VBROADCASTSS     constants_avx512<>+384(SB), Z20
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z16, Z20
-	VBROADCASTSS     constants_avx512<>+384(SB), Z21
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z17, Z21
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z16, Z20
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z17, Z21
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z16, Z20
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z17, Z21
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z16, Z20
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z17, Z21
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z16, Z20
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z17, Z21
-	VMULPS           Z16, Z16, Z22
-	VMULPS           Z17, Z17, Z23
-	VFMADD231PS      Z22, Z20, Z16
-	VFMADD231PS      Z23, Z21, Z17
-	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z16
-	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z17
-	VSCALEFPS        Z18, Z16, Z16
-	VSCALEFPS        Z19, Z17, Z17
+	VMOVUPS          Z2, Z4
+	VMOVUPS          Z3, Z5
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z4, Z4
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z5, Z5
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z4, Z4
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z5, Z5
+	VBROADCASTSS     constants_avx512<>+0(SB), Z6
+	VMINPS           Z4, Z6, Z4
+	VBROADCASTSS     constants_avx512<>+0(SB), Z6
+	VMINPS           Z5, Z6, Z5
+	VBROADCASTSS     constants_avx512<>+64(SB), Z6
+	VMAXPS           Z4, Z6, Z4
+	VBROADCASTSS     constants_avx512<>+64(SB), Z6
+	VMAXPS           Z5, Z6, Z5
+	VBROADCASTSS     constants_avx512<>+128(SB), Z6
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z6
+	VBROADCASTSS     constants_avx512<>+128(SB), Z7
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z7
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z6, Z6
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z7, Z7
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z6, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z7, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z6, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z7, Z5
+	VBROADCASTSS     constants_avx512<>+384(SB), Z8
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z8
+	VBROADCASTSS     constants_avx512<>+384(SB), Z9
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z5, Z9
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z4, Z8
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z5, Z9
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z4, Z8
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z5, Z9
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z4, Z8
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z5, Z9
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z8
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z9
+	VMULPS           Z4, Z4, Z10
+	VMULPS           Z5, Z5, Z11
+	VFMADD231PS      Z10, Z8, Z4
+	VFMADD231PS      Z11, Z9, Z5
+	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
+	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
+	VSCALEFPS        Z6, Z4, Z4
+	VSCALEFPS        Z7, Z5, Z5
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z3, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z2
-	VBLENDMPS        Z2, Z16, K1, Z6
-	VBROADCASTSS     constants_avx512<>+768(SB), Z2
-	VBLENDMPS        Z2, Z17, K2, Z7
-	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z2
-	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z3
-	VDIVPS           Z2, Z6, Z2
-	VDIVPS           Z3, Z7, Z3
-	VMOVUPS          (R12)(DX*1), Z16
-	VMOVUPS          64(R12)(DX*1), Z17
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z16, Z18
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z17, Z19
-	VADDPS           Z18, Z18, Z18
-	VADDPS           Z19, Z19, Z19
-	VBROADCASTSS     constants_avx512<>+2048(SB), Z20
-	VMINPS           Z18, Z20, Z18
-	VBROADCASTSS     constants_avx512<>+2048(SB), Z20
-	VMINPS           Z19, Z20, Z19
-	VBROADCASTSS     constants_avx512<>+128(SB), Z20
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z18, Z20
-	VBROADCASTSS     constants_avx512<>+128(SB), Z21
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z19, Z21
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z22
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z23
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z22, Z18
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z23, Z19
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z22, Z18
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z23, Z19
-	VBROADCASTSS     constants_avx512<>+384(SB), Z22
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z18, Z22
-	VBROADCASTSS     constants_avx512<>+384(SB), Z23
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z19, Z23
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z18, Z22
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z19, Z23
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z18, Z22
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z19, Z23
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z18, Z22
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z19, Z23
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z18, Z22
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z19, Z23
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z20, Z20
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z21, Z21
-	VMULPS           Z18, Z18, Z24
-	VMULPS           Z19, Z19, Z25
-	VFMADD231PS      Z24, Z22, Z18
-	VFMADD231PS      Z25, Z23, Z19
-	VPADDD.BCST      constants_avx512<>+1024(SB), Z20, Z20
-	VPADDD.BCST      constants_avx512<>+1024(SB), Z21, Z21
-	VPSLLD           $0x17, Z20, Z20
-	VPSLLD           $0x17, Z21, Z21
-	VSUBPS.BCST      constants_avx512<>+768(SB), Z20, Z22
-	VSUBPS.BCST      constants_avx512<>+768(SB), Z21, Z23
-	VFMADD231PS      Z18, Z20, Z22
-	VFMADD231PS      Z19, Z21, Z23
-	VADDPS.BCST      constants_avx512<>+1280(SB), Z22, Z18
-	VADDPS.BCST      constants_avx512<>+1280(SB), Z23, Z19
-	VDIVPS           Z18, Z22, Z18
-	VDIVPS           Z19, Z23, Z19
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z18, Z18
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z19, Z19
-	VPANDD.BCST      constants_avx512<>+2112(SB), Z16, Z16
-	VPANDD.BCST      constants_avx512<>+2112(SB), Z17, Z17
-	VPORD            Z16, Z18, Z16
-	VPORD            Z17, Z19, Z17
-	VMOVUPS          (R9)(DX*1), Z18
-	VMOVUPS          64(R9)(DX*1), Z19
-	VMOVUPS          Z18, Z20
-	VMOVUPS          Z19, Z21
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z20, Z20
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z21, Z21
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z20, Z20
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z21, Z21
-	VBROADCASTSS     constants_avx512<>+0(SB), Z22
-	VMINPS           Z20, Z22, Z20
-	VBROADCASTSS     constants_avx512<>+0(SB), Z22
-	VMINPS           Z21, Z22, Z21
-	VBROADCASTSS     constants_avx512<>+64(SB), Z22
-	VMAXPS           Z20, Z22, Z20
-	VBROADCASTSS     constants_avx512<>+64(SB), Z22
-	VMAXPS           Z21, Z22, Z21
-	VBROADCASTSS     constants_avx512<>+128(SB), Z22
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z20, Z22
-	VBROADCASTSS     constants_avx512<>+128(SB), Z23
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z21, Z23
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z22, Z22
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z23, Z23
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z22, Z20
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z23, Z21
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z22, Z20
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z23, Z21
-	VBROADCASTSS     constants_avx512<>+384(SB), Z24
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z20, Z24
-	VBROADCASTSS     constants_avx512<>+384(SB), Z25
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z21, Z25
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z20, Z24
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z21, Z25
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z20, Z24
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z21, Z25
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z20, Z24
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z21, Z25
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z20, Z24
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z21, Z25
-	VMULPS           Z20, Z20, Z26
-	VMULPS           Z21, Z21, Z27
-	VFMADD231PS      Z26, Z24, Z20
-	VFMADD231PS      Z27, Z25, Z21
-	VADDPS.BCST      constants_avx512<>+768(SB), Z20, Z20
-	VADDPS.BCST      constants_avx512<>+768(SB), Z21, Z21
-	VSCALEFPS        Z22, Z20, Z20
-	VSCALEFPS        Z23, Z21, Z21
-	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z18, K1
-	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z19, K2
-	VBROADCASTSS     constants_avx512<>+768(SB), Z18
-	VBLENDMPS        Z18, Z20, K1, Z8
-	VBROADCASTSS     constants_avx512<>+768(SB), Z18
-	VBLENDMPS        Z18, Z21, K2, Z9
-	VADDPS.BCST      constants_avx512<>+768(SB), Z20, Z18
-	VADDPS.BCST      constants_avx512<>+768(SB), Z21, Z19
-	VDIVPS           Z18, Z8, Z18
-	VDIVPS           Z19, Z9, Z19
-	VMOVUPS          (BX)(DX*1), Z20
-	VMOVUPS          64(BX)(DX*1), Z21
-	VMULPS           Z20, Z2, Z20
-	VMULPS           Z21, Z3, Z21
-	VMULPS           Z16, Z0, Z22
-	VMULPS           Z17, Z1, Z23
-	VADDPS           Z22, Z20, Z20
-	VADDPS           Z23, Z21, Z21
-	VMOVUPS          Z20, Z22
-	VMOVUPS          Z21, Z23
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z22, Z24
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z23, Z25
-	VADDPS           Z24, Z24, Z24
-	VADDPS           Z25, Z25, Z25
-	VBROADCASTSS     constants_avx512<>+2048(SB), Z26
-	VMINPS           Z24, Z26, Z24
-	VBROADCASTSS     constants_avx512<>+2048(SB), Z26
-	VMINPS           Z25, Z26, Z25
-	VBROADCASTSS     constants_avx512<>+128(SB), Z26
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z24, Z26
-	VBROADCASTSS     constants_avx512<>+128(SB), Z27
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z25, Z27
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z26, Z28
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z27, Z29
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z28, Z24
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z29, Z25
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z28, Z24
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z29, Z25
-	VBROADCASTSS     constants_avx512<>+384(SB), Z28
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z24, Z28
-	VBROADCASTSS     constants_avx512<>+384(SB), Z29
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z25, Z29
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z24, Z28
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z25, Z29
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z24, Z28
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z25, Z29
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z24, Z28
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z25, Z29
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z24, Z28
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z25, Z29
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z26, Z26
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z27, Z27
-	VMULPS           Z24, Z24, Z30
-	VMULPS           Z25, Z25, Z31
-	VFMADD231PS      Z30, Z28, Z24
-	VFMADD231PS      Z31, Z29, Z25
-	VPADDD.BCST      constants_avx512<>+1024(SB), Z26, Z26
-	VPADDD.BCST      constants_avx512<>+1024(SB), Z27, Z27
-	VPSLLD           $0x17, Z26, Z26
-	VPSLLD           $0x17, Z27, Z27
-	VSUBPS.BCST      constants_avx512<>+768(SB), Z26, Z28
-	VSUBPS.BCST      constants_avx512<>+768(SB), Z27, Z29
-	VFMADD231PS      Z24, Z26, Z28
-	VFMADD231PS      Z25, Z27, Z29
-	VADDPS.BCST      constants_avx512<>+1280(SB), Z28, Z24
-	VADDPS.BCST      constants_avx512<>+1280(SB), Z29, Z25
-	VDIVPS           Z24, Z28, Z24
-	VDIVPS           Z25, Z29, Z25
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z24, Z24
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z25, Z25
-	VPANDD.BCST      constants_avx512<>+2112(SB), Z22, Z22
-	VPANDD.BCST      constants_avx512<>+2112(SB), Z23, Z23
-	VPORD            Z22, Z24, Z22
-	VPORD            Z23, Z25, Z23
-	VMULPS           Z22, Z18, Z24
-	VMULPS           Z23, Z19, Z25
+	VBLENDMPS        Z2, Z4, K1, Z2
+	VBROADCASTSS     constants_avx512<>+768(SB), Z3
+	VBLENDMPS        Z3, Z5, K2, Z3
+	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
+	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
+	VDIVPS           Z4, Z2, Z2
+	VDIVPS           Z5, Z3, Z3
+	VMOVUPS          (R12)(DX*1), Z4
+	VMOVUPS          64(R12)(DX*1), Z5
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z4, Z6
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z5, Z7
+	VADDPS           Z6, Z6, Z6
+	VADDPS           Z7, Z7, Z7
+	VBROADCASTSS     constants_avx512<>+2048(SB), Z8
+	VMINPS           Z6, Z8, Z6
+	VBROADCASTSS     constants_avx512<>+2048(SB), Z8
+	VMINPS           Z7, Z8, Z7
+	VBROADCASTSS     constants_avx512<>+128(SB), Z8
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z6, Z8
+	VBROADCASTSS     constants_avx512<>+128(SB), Z9
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z7, Z9
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z8, Z10
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z9, Z11
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z10, Z6
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z11, Z7
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z10, Z6
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z11, Z7
+	VBROADCASTSS     constants_avx512<>+384(SB), Z10
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z6, Z10
+	VBROADCASTSS     constants_avx512<>+384(SB), Z11
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z7, Z11
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z6, Z10
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z7, Z11
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z6, Z10
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z7, Z11
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z6, Z10
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z7, Z11
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z6, Z10
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z7, Z11
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z8, Z8
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z9, Z9
+	VMULPS           Z6, Z6, Z12
+	VMULPS           Z7, Z7, Z13
+	VFMADD231PS      Z12, Z10, Z6
+	VFMADD231PS      Z13, Z11, Z7
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z8, Z8
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z9, Z9
+	VPSLLD           $0x17, Z8, Z8
+	VPSLLD           $0x17, Z9, Z9
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z8, Z10
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z9, Z11
+	VFMADD231PS      Z6, Z8, Z10
+	VFMADD231PS      Z7, Z9, Z11
+	VADDPS.BCST      constants_avx512<>+1280(SB), Z10, Z6
+	VADDPS.BCST      constants_avx512<>+1280(SB), Z11, Z7
+	VDIVPS           Z6, Z10, Z6
+	VDIVPS           Z7, Z11, Z7
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z6, Z6
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z7, Z7
+	VPANDD.BCST      constants_avx512<>+2112(SB), Z4, Z4
+	VPANDD.BCST      constants_avx512<>+2112(SB), Z5, Z5
+	VPORD            Z4, Z6, Z4
+	VPORD            Z5, Z7, Z5
+	VMOVUPS          (R9)(DX*1), Z6
+	VMOVUPS          64(R9)(DX*1), Z7
+	VMOVUPS          Z6, Z8
+	VMOVUPS          Z7, Z9
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z8, Z8
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z9, Z9
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z8, Z8
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z9, Z9
+	VBROADCASTSS     constants_avx512<>+0(SB), Z10
+	VMINPS           Z8, Z10, Z8
+	VBROADCASTSS     constants_avx512<>+0(SB), Z10
+	VMINPS           Z9, Z10, Z9
+	VBROADCASTSS     constants_avx512<>+64(SB), Z10
+	VMAXPS           Z8, Z10, Z8
+	VBROADCASTSS     constants_avx512<>+64(SB), Z10
+	VMAXPS           Z9, Z10, Z9
+	VBROADCASTSS     constants_avx512<>+128(SB), Z10
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z8, Z10
+	VBROADCASTSS     constants_avx512<>+128(SB), Z11
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z9, Z11
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z10, Z10
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z11, Z11
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z10, Z8
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z11, Z9
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z10, Z8
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z11, Z9
+	VBROADCASTSS     constants_avx512<>+384(SB), Z12
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z8, Z12
+	VBROADCASTSS     constants_avx512<>+384(SB), Z13
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z9, Z13
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z8, Z12
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z9, Z13
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z8, Z12
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z9, Z13
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z8, Z12
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z9, Z13
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z8, Z12
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z9, Z13
+	VMULPS           Z8, Z8, Z14
+	VMULPS           Z9, Z9, Z15
+	VFMADD231PS      Z14, Z12, Z8
+	VFMADD231PS      Z15, Z13, Z9
+	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
+	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
+	VSCALEFPS        Z10, Z8, Z8
+	VSCALEFPS        Z11, Z9, Z9
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z6, K1
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z7, K2
+	VBROADCASTSS     constants_avx512<>+768(SB), Z6
+	VBLENDMPS        Z6, Z8, K1, Z6
+	VBROADCASTSS     constants_avx512<>+768(SB), Z7
+	VBLENDMPS        Z7, Z9, K2, Z7
+	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
+	VADDPS.BCST      constants_avx512<>+768(SB), Z9, Z9
+	VDIVPS           Z8, Z6, Z6
+	VDIVPS           Z9, Z7, Z7
+	VMOVUPS          (BX)(DX*1), Z8
+	VMOVUPS          64(BX)(DX*1), Z9
+	VMULPS           Z8, Z2, Z8
+	VMULPS           Z9, Z3, Z9
+	VMULPS           Z4, Z0, Z10
+	VMULPS           Z5, Z1, Z11
+	VADDPS           Z10, Z8, Z8
+	VADDPS           Z11, Z9, Z9
+	VMOVUPS          Z8, Z10
+	VMOVUPS          Z9, Z11
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z10, Z12
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z11, Z13
+	VADDPS           Z12, Z12, Z12
+	VADDPS           Z13, Z13, Z13
+	VBROADCASTSS     constants_avx512<>+2048(SB), Z14
+	VMINPS           Z12, Z14, Z12
+	VBROADCASTSS     constants_avx512<>+2048(SB), Z14
+	VMINPS           Z13, Z14, Z13
+	VBROADCASTSS     constants_avx512<>+128(SB), Z14
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z12, Z14
+	VBROADCASTSS     constants_avx512<>+128(SB), Z15
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z13, Z15
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z16
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z15, Z17
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z12
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z13
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z12
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z13
+	VBROADCASTSS     constants_avx512<>+384(SB), Z16
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z12, Z16
+	VBROADCASTSS     constants_avx512<>+384(SB), Z17
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z13, Z17
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z12, Z16
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z13, Z17
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z12, Z16
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z13, Z17
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z12, Z16
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z13, Z17
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z12, Z16
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z13, Z17
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z15, Z15
+	VMULPS           Z12, Z12, Z18
+	VMULPS           Z13, Z13, Z19
+	VFMADD231PS      Z18, Z16, Z12
+	VFMADD231PS      Z19, Z17, Z13
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z14, Z14
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z15, Z15
+	VPSLLD           $0x17, Z14, Z14
+	VPSLLD           $0x17, Z15, Z15
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z14, Z16
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z15, Z17
+	VFMADD231PS      Z12, Z14, Z16
+	VFMADD231PS      Z13, Z15, Z17
+	VADDPS.BCST      constants_avx512<>+1280(SB), Z16, Z12
+	VADDPS.BCST      constants_avx512<>+1280(SB), Z17, Z13
+	VDIVPS           Z12, Z16, Z12
+	VDIVPS           Z13, Z17, Z13
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z12, Z12
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z13, Z13
+	VPANDD.BCST      constants_avx512<>+2112(SB), Z10, Z10
+	VPANDD.BCST      constants_avx512<>+2112(SB), Z11, Z11
+	VPORD            Z10, Z12, Z10
+	VPORD            Z11, Z13, Z11
+	VMULPS           Z10, Z6, Z12
+	VMULPS           Z11, Z7, Z13
 	VMOVUPS          Z0, (R10)(DX*1)
 	VMOVUPS          Z2, (R11)(DX*1)
-	VMOVUPS          Z16, (R12)(DX*1)
-	VMOVUPS          Z18, (R9)(DX*1)
-	VMOVUPS          Z20, (SI)(DX*1)
-	VMOVUPS          Z22, (DI)(DX*1)
-	VMOVUPS          Z24, (R8)(DX*1)
+	VMOVUPS          Z4, (R12)(DX*1)
+	VMOVUPS          Z6, (R9)(DX*1)
+	VMOVUPS          Z8, (SI)(DX*1)
+	VMOVUPS          Z10, (DI)(DX*1)
+	VMOVUPS          Z12, (R8)(DX*1)
 	VMOVUPS          Z1, 64(R10)(DX*1)
 	VMOVUPS          Z3, 64(R11)(DX*1)
-	VMOVUPS          Z17, 64(R12)(DX*1)
-	VMOVUPS          Z19, 64(R9)(DX*1)
-	VMOVUPS          Z21, 64(SI)(DX*1)
-	VMOVUPS          Z23, 64(DI)(DX*1)
-	VMOVUPS          Z25, 64(R8)(DX*1)
+	VMOVUPS          Z5, 64(R12)(DX*1)
+	VMOVUPS          Z7, 64(R9)(DX*1)
+	VMOVUPS          Z9, 64(SI)(DX*1)
+	VMOVUPS          Z11, 64(DI)(DX*1)
+	VMOVUPS          Z13, 64(R8)(DX*1)
 	ADDQ             $0x00000080, DX
 	SUBQ             $0x20, CX
 	JGE              abreast
@@ -9615,9 +9931,9 @@ loop:
 	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z1, K1, Z10
-	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
-	VDIVPS           Z0, Z10, Z0
+	VBLENDMPS        Z0, Z1, K1, Z0
+	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
+	VDIVPS           Z1, Z0, Z0
 	VMOVUPS          (R11)(DX*1), Z1
 	VMOVUPS          Z1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
@@ -9643,9 +9959,9 @@ loop:
 	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
-	VBLENDMPS        Z1, Z2, K1, Z11
-	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
-	VDIVPS           Z1, Z11, Z1
+	VBLENDMPS        Z1, Z2, K1, Z1
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VDIVPS           Z2, Z1, Z1
 	VMOVUPS          (R12)(DX*1), Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z3
 	VADDPS           Z3, Z3, Z3
@@ -9699,9 +10015,9 @@ loop:
 	VSCALEFPS        Z5, Z4, Z4
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z3, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z3
-	VBLENDMPS        Z3, Z4, K1, Z12
-	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z3
-	VDIVPS           Z3, Z12, Z3
+	VBLENDMPS        Z3, Z4, K1, Z3
+	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
+	VDIVPS           Z4, Z3, Z3
 	VMOVUPS          (BX)(DX*1), Z4
 	VMULPS           Z4, Z1, Z4
 	VMULPS           Z2, Z0, Z5
@@ -9785,9 +10101,9 @@ rest:
 	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z1, K2, Z13
-	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
-	VDIVPS           Z0, Z13, Z0
+	VBLENDMPS        Z0, Z1, K2, Z0
+	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
+	VDIVPS           Z1, Z0, Z0
 	VMOVUPS.Z        (R11)(DX*1), K1, Z1
 	VMOVUPS          Z1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
@@ -9813,9 +10129,9 @@ rest:
 	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
-	VBLENDMPS        Z1, Z2, K2, Z14
-	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
-	VDIVPS           Z1, Z14, Z1
+	VBLENDMPS        Z1, Z2, K2, Z1
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VDIVPS           Z2, Z1, Z1
 	VMOVUPS.Z        (R12)(DX*1), K1, Z2
 	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z3
 	VADDPS           Z3, Z3, Z3
@@ -9869,9 +10185,9 @@ rest:
 	VSCALEFPS        Z5, Z4, Z4
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z3, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z3
-	VBLENDMPS        Z3, Z4, K2, Z15
-	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z3
-	VDIVPS           Z3, Z15, Z3
+	VBLENDMPS        Z3, Z4, K2, Z3
+	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
+	VDIVPS           Z4, Z3, Z3
 	VMOVUPS.Z        (BX)(DX*1), K1, Z4
 	VMULPS           Z4, Z1, Z4
 	VMULPS           Z2, Z0, Z5
@@ -10222,285 +10538,285 @@ abreast:
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z3, Z3
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z4, Z4
 	VPXORD.BCST      constants_avx512<>+2112(SB), Z5, Z5
-	VBROADCASTSS     constants_avx512<>+0(SB), Z16
-	VMINPS           Z3, Z16, Z3
-	VBROADCASTSS     constants_avx512<>+0(SB), Z16
-	VMINPS           Z4, Z16, Z4
-	VBROADCASTSS     constants_avx512<>+0(SB), Z16
-	VMINPS           Z5, Z16, Z5
-	VBROADCASTSS     constants_avx512<>+64(SB), Z16
-	VMAXPS           Z3, Z16, Z3
-	VBROADCASTSS     constants_avx512<>+64(SB), Z16
-	VMAXPS           Z4, Z16, Z4
-	VBROADCASTSS     constants_avx512<>+64(SB), Z16
-	VMAXPS           Z5, Z16, Z5
-	VBROADCASTSS     constants_avx512<>+128(SB), Z16
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z3, Z16
-	VBROADCASTSS     constants_avx512<>+128(SB), Z17
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z17
-	VBROADCASTSS     constants_avx512<>+128(SB), Z18
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z18
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z16, Z16
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z17
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z18
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z3
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z4
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z18, Z5
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z3
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z4
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z18, Z5
-	VBROADCASTSS     constants_avx512<>+384(SB), Z19
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z19
-	VBROADCASTSS     constants_avx512<>+384(SB), Z20
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z20
-	VBROADCASTSS     constants_avx512<>+384(SB), Z21
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z5, Z21
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z3, Z19
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z4, Z20
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z5, Z21
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z3, Z19
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z4, Z20
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z5, Z21
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z3, Z19
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z4, Z20
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z5, Z21
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z19
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z20
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z21
-	VMULPS           Z3, Z3, Z22
-	VMULPS           Z4, Z4, Z23
-	VMULPS           Z5, Z5, Z24
-	VFMADD231PS      Z22, Z19, Z3
-	VFMADD231PS      Z23, Z20, Z4
-	VFMADD231PS      Z24, Z21, Z5
+	VBROADCASTSS     constants_avx512<>+0(SB), Z6
+	VMINPS           Z3, Z6, Z3
+	VBROADCASTSS     constants_avx512<>+0(SB), Z6
+	VMINPS           Z4, Z6, Z4
+	VBROADCASTSS     constants_avx512<>+0(SB), Z6
+	VMINPS           Z5, Z6, Z5
+	VBROADCASTSS     constants_avx512<>+64(SB), Z6
+	VMAXPS           Z3, Z6, Z3
+	VBROADCASTSS     constants_avx512<>+64(SB), Z6
+	VMAXPS           Z4, Z6, Z4
+	VBROADCASTSS     constants_avx512<>+64(SB), Z6
+	VMAXPS           Z5, Z6, Z5
+	VBROADCASTSS     constants_avx512<>+128(SB), Z6
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z3, Z6
+	VBROADCASTSS     constants_avx512<>+128(SB), Z7
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z4, Z7
+	VBROADCASTSS     constants_avx512<>+128(SB), Z8
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z5, Z8
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z6, Z6
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z7, Z7
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z8, Z8
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z6, Z3
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z7, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z8, Z5
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z6, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z7, Z4
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z8, Z5
+	VBROADCASTSS     constants_avx512<>+384(SB), Z9
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z9
+	VBROADCASTSS     constants_avx512<>+384(SB), Z10
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z4, Z10
+	VBROADCASTSS     constants_avx512<>+384(SB), Z11
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z5, Z11
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z3, Z9
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z4, Z10
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z5, Z11
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z3, Z9
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z4, Z10
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z5, Z11
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z3, Z9
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z4, Z10
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z5, Z11
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z9
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z4, Z10
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z5, Z11
+	VMULPS           Z3, Z3, Z12
+	VMULPS           Z4, Z4, Z13
+	VMULPS           Z5, Z5, Z14
+	VFMADD231PS      Z12, Z9, Z3
+	VFMADD231PS      Z13, Z10, Z4
+	VFMADD231PS      Z14, Z11, Z5
 	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
 	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
 	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
-	VSCALEFPS        Z16, Z3, Z3
-	VSCALEFPS        Z17, Z4, Z4
-	VSCALEFPS        Z18, Z5, Z5
+	VSCALEFPS        Z6, Z3, Z3
+	VSCALEFPS        Z7, Z4, Z4
+	VSCALEFPS        Z8, Z5, Z5
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K3
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z3, K1, Z6
-	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z4, K2, Z7
-	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z5, K3, Z8
-	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z0
-	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z1
-	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z2
-	VDIVPS           Z0, Z6, Z0
-	VDIVPS           Z1, Z7, Z1
-	VDIVPS           Z2, Z8, Z2
+	VBLENDMPS        Z0, Z3, K1, Z0
+	VBROADCASTSS     constants_avx512<>+768(SB), Z1
+	VBLENDMPS        Z1, Z4, K2, Z1
+	VBROADCASTSS     constants_avx512<>+768(SB), Z2
+	VBLENDMPS        Z2, Z5, K3, Z2
+	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
+	VADDPS.BCST      constants_avx512<>+768(SB), Z4, Z4
+	VADDPS.BCST      constants_avx512<>+768(SB), Z5, Z5
+	VDIVPS           Z3, Z0, Z0
+	VDIVPS           Z4, Z1, Z1
+	VDIVPS           Z5, Z2, Z2
 	VMOVUPS          (R11)(DX*1), Z3
 	VMOVUPS          64(R11)(DX*1), Z4
 	VMOVUPS          128(R11)(DX*1), Z5
-	VMOVUPS          (DI)(DX*1), Z16
-	VMOVUPS          64(DI)(DX*1), Z17
-	VMOVUPS          128(DI)(DX*1), Z18
-	VADDPS           Z16, Z3, Z3
-	VADDPS           Z17, Z4, Z4
-	VADDPS           Z18, Z5, Z5
-	VMOVUPS          Z3, Z16
-	VMOVUPS          Z4, Z17
-	VMOVUPS          Z5, Z18
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z16, Z16
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z17, Z17
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z18, Z18
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z16, Z16
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z17, Z17
-	VPXORD.BCST      constants_avx512<>+2112(SB), Z18, Z18
-	VBROADCASTSS     constants_avx512<>+0(SB), Z19
-	VMINPS           Z16, Z19, Z16
-	VBROADCASTSS     constants_avx512<>+0(SB), Z19
-	VMINPS           Z17, Z19, Z17
-	VBROADCASTSS     constants_avx512<>+0(SB), Z19
-	VMINPS           Z18, Z19, Z18
-	VBROADCASTSS     constants_avx512<>+64(SB), Z19
-	VMAXPS           Z16, Z19, Z16
-	VBROADCASTSS     constants_avx512<>+64(SB), Z19
-	VMAXPS           Z17, Z19, Z17
-	VBROADCASTSS     constants_avx512<>+64(SB), Z19
-	VMAXPS           Z18, Z19, Z18
-	VBROADCASTSS     constants_avx512<>+128(SB), Z19
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z16, Z19
-	VBROADCASTSS     constants_avx512<>+128(SB), Z20
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z17, Z20
-	VBROADCASTSS     constants_avx512<>+128(SB), Z21
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z18, Z21
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z19
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z20
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z21
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z19, Z16
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z17
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z18
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z19, Z16
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z17
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z18
-	VBROADCASTSS     constants_avx512<>+384(SB), Z22
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z16, Z22
-	VBROADCASTSS     constants_avx512<>+384(SB), Z23
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z17, Z23
-	VBROADCASTSS     constants_avx512<>+384(SB), Z24
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z18, Z24
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z16, Z22
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z17, Z23
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z18, Z24
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z16, Z22
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z17, Z23
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z18, Z24
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z16, Z22
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z17, Z23
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z18, Z24
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z16, Z22
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z17, Z23
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z18, Z24
-	VMULPS           Z16, Z16, Z25
-	VMULPS           Z17, Z17, Z26
-	VMULPS           Z18, Z18, Z27
-	VFMADD231PS      Z25, Z22, Z16
-	VFMADD231PS      Z26, Z23, Z17
-	VFMADD231PS      Z27, Z24, Z18
-	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z16
-	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z17
-	VADDPS.BCST      constants_avx512<>+768(SB), Z18, Z18
-	VSCALEFPS        Z19, Z16, Z16
-	VSCALEFPS        Z20, Z17, Z17
-	VSCALEFPS        Z21, Z18, Z18
+	VMOVUPS          (DI)(DX*1), Z6
+	VMOVUPS          64(DI)(DX*1), Z7
+	VMOVUPS          128(DI)(DX*1), Z8
+	VADDPS           Z6, Z3, Z3
+	VADDPS           Z7, Z4, Z4
+	VADDPS           Z8, Z5, Z5
+	VMOVUPS          Z3, Z6
+	VMOVUPS          Z4, Z7
+	VMOVUPS          Z5, Z8
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z6, Z6
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z7, Z7
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z8, Z8
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z6, Z6
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z7, Z7
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z8, Z8
+	VBROADCASTSS     constants_avx512<>+0(SB), Z9
+	VMINPS           Z6, Z9, Z6
+	VBROADCASTSS     constants_avx512<>+0(SB), Z9
+	VMINPS           Z7, Z9, Z7
+	VBROADCASTSS     constants_avx512<>+0(SB), Z9
+	VMINPS           Z8, Z9, Z8
+	VBROADCASTSS     constants_avx512<>+64(SB), Z9
+	VMAXPS           Z6, Z9, Z6
+	VBROADCASTSS     constants_avx512<>+64(SB), Z9
+	VMAXPS           Z7, Z9, Z7
+	VBROADCASTSS     constants_avx512<>+64(SB), Z9
+	VMAXPS           Z8, Z9, Z8
+	VBROADCASTSS     constants_avx512<>+128(SB), Z9
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z6, Z9
+	VBROADCASTSS     constants_avx512<>+128(SB), Z10
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z7, Z10
+	VBROADCASTSS     constants_avx512<>+128(SB), Z11
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z8, Z11
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z9, Z9
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z10, Z10
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z11, Z11
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z9, Z6
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z10, Z7
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z11, Z8
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z9, Z6
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z10, Z7
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z11, Z8
+	VBROADCASTSS     constants_avx512<>+384(SB), Z12
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z6, Z12
+	VBROADCASTSS     constants_avx512<>+384(SB), Z13
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z7, Z13
+	VBROADCASTSS     constants_avx512<>+384(SB), Z14
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z8, Z14
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z6, Z12
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z7, Z13
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z8, Z14
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z6, Z12
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z7, Z13
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z8, Z14
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z6, Z12
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z7, Z13
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z8, Z14
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z6, Z12
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z7, Z13
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z8, Z14
+	VMULPS           Z6, Z6, Z15
+	VMULPS           Z7, Z7, Z16
+	VMULPS           Z8, Z8, Z17
+	VFMADD231PS      Z15, Z12, Z6
+	VFMADD231PS      Z16, Z13, Z7
+	VFMADD231PS      Z17, Z14, Z8
+	VADDPS.BCST      constants_avx512<>+768(SB), Z6, Z6
+	VADDPS.BCST      constants_avx512<>+768(SB), Z7, Z7
+	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
+	VSCALEFPS        Z9, Z6, Z6
+	VSCALEFPS        Z10, Z7, Z7
+	VSCALEFPS        Z11, Z8, Z8
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z3, K1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z4, K2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z5, K3
 	VBROADCASTSS     constants_avx512<>+768(SB), Z3
-	VBLENDMPS        Z3, Z16, K1, Z9
-	VBROADCASTSS     constants_avx512<>+768(SB), Z3
-	VBLENDMPS        Z3, Z17, K2, Z10
-	VBROADCASTSS     constants_avx512<>+768(SB), Z3
-	VBLENDMPS        Z3, Z18, K3, Z11
-	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z3
-	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z4
-	VADDPS.BCST      constants_avx512<>+768(SB), Z18, Z5
-	VDIVPS           Z3, Z9, Z3
-	VDIVPS           Z4, Z10, Z4
-	VDIVPS           Z5, Z11, Z5
-	VMOVUPS          (R12)(DX*1), Z16
-	VMOVUPS          64(R12)(DX*1), Z17
-	VMOVUPS          128(R12)(DX*1), Z18
-	VMOVUPS          (R9)(DX*1), Z19
-	VMOVUPS          64(R9)(DX*1), Z20
-	VMOVUPS          128(R9)(DX*1), Z21
-	VMULPS           Z19, Z0, Z19
-	VMULPS           Z20, Z1, Z20
-	VMULPS           Z21, Z2, Z21
-	VADDPS           Z19, Z16, Z16
-	VADDPS           Z20, Z17, Z17
-	VADDPS           Z21, Z18, Z18
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z16, Z19
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z17, Z20
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z18, Z21
-	VADDPS           Z19, Z19, Z19
-	VADDPS           Z20, Z20, Z20
-	VADDPS           Z21, Z21, Z21
-	VBROADCASTSS     constants_avx512<>+2048(SB), Z22
-	VMINPS           Z19, Z22, Z19
-	VBROADCASTSS     constants_avx512<>+2048(SB), Z22
-	VMINPS           Z20, Z22, Z20
-	VBROADCASTSS     constants_avx512<>+2048(SB), Z22
-	VMINPS           Z21, Z22, Z21
-	VBROADCASTSS     constants_avx512<>+128(SB), Z22
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z19, Z22
-	VBROADCASTSS     constants_avx512<>+128(SB), Z23
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z20, Z23
-	VBROADCASTSS     constants_avx512<>+128(SB), Z24
-	VFMADD231PS.BCST constants_avx512<>+192(SB), Z21, Z24
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z22, Z25
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z23, Z26
-	VSUBPS.BCST      constants_avx512<>+128(SB), Z24, Z27
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z25, Z19
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z26, Z20
-	VFMADD231PS.BCST constants_avx512<>+256(SB), Z27, Z21
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z25, Z19
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z26, Z20
-	VFMADD231PS.BCST constants_avx512<>+320(SB), Z27, Z21
-	VBROADCASTSS     constants_avx512<>+384(SB), Z25
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z19, Z25
-	VBROADCASTSS     constants_avx512<>+384(SB), Z26
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z20, Z26
-	VBROADCASTSS     constants_avx512<>+384(SB), Z27
-	VFMADD231PS.BCST constants_avx512<>+448(SB), Z21, Z27
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z19, Z25
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z20, Z26
-	VFMADD213PS.BCST constants_avx512<>+512(SB), Z21, Z27
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z19, Z25
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z20, Z26
-	VFMADD213PS.BCST constants_avx512<>+576(SB), Z21, Z27
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z19, Z25
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z20, Z26
-	VFMADD213PS.BCST constants_avx512<>+640(SB), Z21, Z27
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z19, Z25
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z20, Z26
-	VFMADD213PS.BCST constants_avx512<>+704(SB), Z21, Z27
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z22, Z22
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z23, Z23
-	VPSUBD.BCST      constants_avx512<>+128(SB), Z24, Z24
-	VMULPS           Z19, Z19, Z28
-	VMULPS           Z20, Z20, Z29
-	VMULPS           Z21, Z21, Z30
-	VFMADD231PS      Z28, Z25, Z19
-	VFMADD231PS      Z29, Z26, Z20
-	VFMADD231PS      Z30, Z27, Z21
-	VPADDD.BCST      constants_avx512<>+1024(SB), Z22, Z22
-	VPADDD.BCST      constants_avx512<>+1024(SB), Z23, Z23
-	VPADDD.BCST      constants_avx512<>+1024(SB), Z24, Z24
-	VPSLLD           $0x17, Z22, Z22
-	VPSLLD           $0x17, Z23, Z23
-	VPSLLD           $0x17, Z24, Z24
-	VSUBPS.BCST      constants_avx512<>+768(SB), Z22, Z25
-	VSUBPS.BCST      constants_avx512<>+768(SB), Z23, Z26
-	VSUBPS.BCST      constants_avx512<>+768(SB), Z24, Z27
-	VFMADD231PS      Z19, Z22, Z25
-	VFMADD231PS      Z20, Z23, Z26
-	VFMADD231PS      Z21, Z24, Z27
-	VADDPS.BCST      constants_avx512<>+1280(SB), Z25, Z19
-	VADDPS.BCST      constants_avx512<>+1280(SB), Z26, Z20
-	VADDPS.BCST      constants_avx512<>+1280(SB), Z27, Z21
-	VDIVPS           Z19, Z25, Z19
-	VDIVPS           Z20, Z26, Z20
-	VDIVPS           Z21, Z27, Z21
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z19, Z19
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z20, Z20
-	VPANDD.BCST      constants_avx512<>+1984(SB), Z21, Z21
-	VPANDD.BCST      constants_avx512<>+2112(SB), Z16, Z16
-	VPANDD.BCST      constants_avx512<>+2112(SB), Z17, Z17
-	VPANDD.BCST      constants_avx512<>+2112(SB), Z18, Z18
-	VPORD            Z16, Z19, Z16
-	VPORD            Z17, Z20, Z17
-	VPORD            Z18, Z21, Z18
-	VMOVUPS          (BX)(DX*1), Z19
-	VMOVUPS          64(BX)(DX*1), Z20
-	VMOVUPS          128(BX)(DX*1), Z21
-	VSUBPS           Z16, Z19, Z19
-	VSUBPS           Z17, Z20, Z20
-	VSUBPS           Z18, Z21, Z21
-	VMULPS           Z19, Z3, Z19
-	VMULPS           Z20, Z4, Z20
-	VMULPS           Z21, Z5, Z21
-	VADDPS           Z19, Z16, Z19
-	VADDPS           Z20, Z17, Z20
-	VADDPS           Z21, Z18, Z21
+	VBLENDMPS        Z3, Z6, K1, Z3
+	VBROADCASTSS     constants_avx512<>+768(SB), Z4
+	VBLENDMPS        Z4, Z7, K2, Z4
+	VBROADCASTSS     constants_avx512<>+768(SB), Z5
+	VBLENDMPS        Z5, Z8, K3, Z5
+	VADDPS.BCST      constants_avx512<>+768(SB), Z6, Z6
+	VADDPS.BCST      constants_avx512<>+768(SB), Z7, Z7
+	VADDPS.BCST      constants_avx512<>+768(SB), Z8, Z8
+	VDIVPS           Z6, Z3, Z3
+	VDIVPS           Z7, Z4, Z4
+	VDIVPS           Z8, Z5, Z5
+	VMOVUPS          (R12)(DX*1), Z6
+	VMOVUPS          64(R12)(DX*1), Z7
+	VMOVUPS          128(R12)(DX*1), Z8
+	VMOVUPS          (R9)(DX*1), Z9
+	VMOVUPS          64(R9)(DX*1), Z10
+	VMOVUPS          128(R9)(DX*1), Z11
+	VMULPS           Z9, Z0, Z9
+	VMULPS           Z10, Z1, Z10
+	VMULPS           Z11, Z2, Z11
+	VADDPS           Z9, Z6, Z6
+	VADDPS           Z10, Z7, Z7
+	VADDPS           Z11, Z8, Z8
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z6, Z9
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z7, Z10
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z8, Z11
+	VADDPS           Z9, Z9, Z9
+	VADDPS           Z10, Z10, Z10
+	VADDPS           Z11, Z11, Z11
+	VBROADCASTSS     constants_avx512<>+2048(SB), Z12
+	VMINPS           Z9, Z12, Z9
+	VBROADCASTSS     constants_avx512<>+2048(SB), Z12
+	VMINPS           Z10, Z12, Z10
+	VBROADCASTSS     constants_avx512<>+2048(SB), Z12
+	VMINPS           Z11, Z12, Z11
+	VBROADCASTSS     constants_avx512<>+128(SB), Z12
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z9, Z12
+	VBROADCASTSS     constants_avx512<>+128(SB), Z13
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z10, Z13
+	VBROADCASTSS     constants_avx512<>+128(SB), Z14
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z11, Z14
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z12, Z15
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z13, Z16
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z14, Z17
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z15, Z9
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z16, Z10
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z17, Z11
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z15, Z9
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z16, Z10
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z17, Z11
+	VBROADCASTSS     constants_avx512<>+384(SB), Z15
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z9, Z15
+	VBROADCASTSS     constants_avx512<>+384(SB), Z16
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z10, Z16
+	VBROADCASTSS     constants_avx512<>+384(SB), Z17
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z11, Z17
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z9, Z15
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z10, Z16
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z11, Z17
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z9, Z15
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z10, Z16
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z11, Z17
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z9, Z15
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z10, Z16
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z11, Z17
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z9, Z15
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z10, Z16
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z11, Z17
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z12, Z12
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z13, Z13
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z14, Z14
+	VMULPS           Z9, Z9, Z18
+	VMULPS           Z10, Z10, Z19
+	VMULPS           Z11, Z11, Z20
+	VFMADD231PS      Z18, Z15, Z9
+	VFMADD231PS      Z19, Z16, Z10
+	VFMADD231PS      Z20, Z17, Z11
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z12, Z12
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z13, Z13
+	VPADDD.BCST      constants_avx512<>+1024(SB), Z14, Z14
+	VPSLLD           $0x17, Z12, Z12
+	VPSLLD           $0x17, Z13, Z13
+	VPSLLD           $0x17, Z14, Z14
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z12, Z15
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z13, Z16
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z14, Z17
+	VFMADD231PS      Z9, Z12, Z15
+	VFMADD231PS      Z10, Z13, Z16
+	VFMADD231PS      Z11, Z14, Z17
+	VADDPS.BCST      constants_avx512<>+1280(SB), Z15, Z9
+	VADDPS.BCST      constants_avx512<>+1280(SB), Z16, Z10
+	VADDPS.BCST      constants_avx512<>+1280(SB), Z17, Z11
+	VDIVPS           Z9, Z15, Z9
+	VDIVPS           Z10, Z16, Z10
+	VDIVPS           Z11, Z17, Z11
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z9, Z9
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z10, Z10
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z11, Z11
+	VPANDD.BCST      constants_avx512<>+2112(SB), Z6, Z6
+	VPANDD.BCST      constants_avx512<>+2112(SB), Z7, Z7
+	VPANDD.BCST      constants_avx512<>+2112(SB), Z8, Z8
+	VPORD            Z6, Z9, Z6
+	VPORD            Z7, Z10, Z7
+	VPORD            Z8, Z11, Z8
+	VMOVUPS          (BX)(DX*1), Z9
+	VMOVUPS          64(BX)(DX*1), Z10
+	VMOVUPS          128(BX)(DX*1), Z11
+	VSUBPS           Z6, Z9, Z9
+	VSUBPS           Z7, Z10, Z10
+	VSUBPS           Z8, Z11, Z11
+	VMULPS           Z9, Z3, Z9
+	VMULPS           Z10, Z4, Z10
+	VMULPS           Z11, Z5, Z11
+	VADDPS           Z9, Z6, Z9
+	VADDPS           Z10, Z7, Z10
+	VADDPS           Z11, Z8, Z11
 	VMOVUPS          Z0, (R10)(DX*1)
 	VMOVUPS          Z3, (R11)(DX*1)
-	VMOVUPS          Z16, (R12)(DX*1)
-	VMOVUPS          Z19, (R8)(DX*1)
+	VMOVUPS          Z6, (R12)(DX*1)
+	VMOVUPS          Z9, (R8)(DX*1)
 	VMOVUPS          Z1, 64(R10)(DX*1)
 	VMOVUPS          Z4, 64(R11)(DX*1)
-	VMOVUPS          Z17, 64(R12)(DX*1)
-	VMOVUPS          Z20, 64(R8)(DX*1)
+	VMOVUPS          Z7, 64(R12)(DX*1)
+	VMOVUPS          Z10, 64(R8)(DX*1)
 	VMOVUPS          Z2, 128(R10)(DX*1)
 	VMOVUPS          Z5, 128(R11)(DX*1)
-	VMOVUPS          Z18, 128(R12)(DX*1)
-	VMOVUPS          Z21, 128(R8)(DX*1)
+	VMOVUPS          Z8, 128(R12)(DX*1)
+	VMOVUPS          Z11, 128(R8)(DX*1)
 	ADDQ             $0x000000c0, DX
 	SUBQ             $0x30, CX
 	JGE              abreast
@@ -10546,9 +10862,9 @@ loop:
 	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z1, K1, Z12
-	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
-	VDIVPS           Z0, Z12, Z0
+	VBLENDMPS        Z0, Z1, K1, Z0
+	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
+	VDIVPS           Z1, Z0, Z0
 	VMOVUPS          (R11)(DX*1), Z1
 	VMOVUPS          (DI)(DX*1), Z2
 	VADDPS           Z2, Z1, Z1
@@ -10576,9 +10892,9 @@ loop:
 	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K1
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
-	VBLENDMPS        Z1, Z2, K1, Z13
-	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
-	VDIVPS           Z1, Z13, Z1
+	VBLENDMPS        Z1, Z2, K1, Z1
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VDIVPS           Z2, Z1, Z1
 	VMOVUPS          (R12)(DX*1), Z2
 	VMOVUPS          (R9)(DX*1), Z3
 	VMULPS           Z3, Z0, Z3
@@ -10663,9 +10979,9 @@ rest:
 	VSCALEFPS        Z2, Z1, Z1
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z0, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z0
-	VBLENDMPS        Z0, Z1, K2, Z14
-	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z0
-	VDIVPS           Z0, Z14, Z0
+	VBLENDMPS        Z0, Z1, K2, Z0
+	VADDPS.BCST      constants_avx512<>+768(SB), Z1, Z1
+	VDIVPS           Z1, Z0, Z0
 	VMOVUPS.Z        (R11)(DX*1), K1, Z1
 	VMOVUPS.Z        (DI)(DX*1), K1, Z2
 	VADDPS           Z2, Z1, Z1
@@ -10693,9 +11009,9 @@ rest:
 	VSCALEFPS        Z3, Z2, Z2
 	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
 	VBROADCASTSS     constants_avx512<>+768(SB), Z1
-	VBLENDMPS        Z1, Z2, K2, Z15
-	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
-	VDIVPS           Z1, Z15, Z1
+	VBLENDMPS        Z1, Z2, K2, Z1
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VDIVPS           Z2, Z1, Z1
 	VMOVUPS.Z        (R12)(DX*1), K1, Z2
 	VMOVUPS.Z        (R9)(DX*1), K1, Z3
 	VMULPS           Z3, Z0, Z3
@@ -11150,7 +11466,7 @@ TEXT ·vecRowsTopOfPairs_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 368(AX), BX
+	MOVQ 376(AX), BX
 	MOVQ 32(AX), SI
 	MOVQ 8(AX), DI
 	MOVQ 16(AX), R8
@@ -11292,17 +11608,17 @@ done:
 	VPMAXSD    Z1, Z0, Z0
 	VSHUFPS    $0xb1, Z0, Z0, Z1
 	VPMAXSD    Z1, Z0, Z0
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X0, (CX)(R10*4)
-	ADDQ       328(AX), SI
-	ADDQ       304(AX), DI
-	ADDQ       312(AX), R8
-	ADDQ       320(AX), R9
-	ADDQ       296(AX), R11
+	ADDQ       336(AX), SI
+	ADDQ       312(AX), DI
+	ADDQ       320(AX), R8
+	ADDQ       328(AX), R9
+	ADDQ       304(AX), R11
 	INCQ       R10
-	CMPQ       R10, 288(AX)
+	CMPQ       R10, 296(AX)
 	JLT        row
-	MOVQ       BX, 368(AX)
+	MOVQ       BX, 376(AX)
 	VZEROUPPER
 	RET
 
@@ -11312,7 +11628,7 @@ TEXT ·vecRowsTop_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 368(AX), BX
+	MOVQ 376(AX), BX
 	MOVQ 8(AX), SI
 	XORQ DI, DI
 	MOVQ CX, R8
@@ -11358,14 +11674,14 @@ done:
 	VPMAXSD    Z1, Z0, Z0
 	VSHUFPS    $0xb1, Z0, Z0, Z1
 	VPMAXSD    Z1, Z0, Z0
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X0, (CX)(DI*4)
-	ADDQ       304(AX), SI
-	ADDQ       296(AX), R8
+	ADDQ       312(AX), SI
+	ADDQ       304(AX), R8
 	INCQ       DI
-	CMPQ       DI, 288(AX)
+	CMPQ       DI, 296(AX)
 	JLT        row
-	MOVQ       BX, 368(AX)
+	MOVQ       BX, 376(AX)
 	VZEROUPPER
 	RET
 
@@ -11375,7 +11691,7 @@ TEXT ·vecRowsSquares_avx512(SB), $0-8
 	MOVQ p+0(FP), AX
 	MOVQ (AX), CX
 	XORQ DX, DX
-	MOVQ 368(AX), BX
+	MOVQ 376(AX), BX
 	MOVQ 56(AX), SI
 	MOVQ 32(AX), DI
 	MOVQ 8(AX), R8
@@ -11438,16 +11754,16 @@ rest:
 	ADDQ       $0x00000040, DX
 
 done:
-	ADDQ 336(AX), SI
-	ADDQ 328(AX), DI
-	ADDQ 304(AX), R8
-	ADDQ 312(AX), R9
-	ADDQ 320(AX), R10
-	ADDQ 296(AX), R12
+	ADDQ 344(AX), SI
+	ADDQ 336(AX), DI
+	ADDQ 312(AX), R8
+	ADDQ 320(AX), R9
+	ADDQ 328(AX), R10
+	ADDQ 304(AX), R12
 	INCQ R11
-	CMPQ R11, 288(AX)
+	CMPQ R11, 296(AX)
 	JLT  row
-	MOVQ BX, 368(AX)
+	MOVQ BX, 376(AX)
 	VZEROUPPER
 	RET
 
@@ -11470,39 +11786,39 @@ TEXT ·vecUnits_avx512(SB), $0-8
 loop:
 	VMOVUPS          (DI)(DX*1), Z3
 	VADDPS           Z0, Z3, Z3
-	VBROADCASTSS     constants_avx512<>+4032(SB), Z12
-	VMAXPS           Z3, Z12, Z3
-	VMOVUPS          (R8)(DX*1), Z12
-	VADDPS.BCST      constants_avx512<>+832(SB), Z12, Z12
-	VSQRTPS          Z12, Z12
-	VMULPS           Z1, Z12, Z12
-	VMULPS.BCST      constants_avx512<>+4096(SB), Z3, Z13
-	VMINPS           Z12, Z13, Z12
-	VMAXPS           Z12, Z3, Z12
-	VFMADD231PS.BCST constants_avx512<>+1728(SB), Z3, Z12
-	VCMPPS.BCST      $0x16, constants_avx512<>+4160(SB), Z12, K1
-	VDIVPS           Z12, Z3, Z13
-	VMULPS.BCST      constants_avx512<>+4224(SB), Z13, Z13
-	VCVTPS2DQ        Z13, Z14
-	VCVTDQ2PS        Z14, Z14
-	VCMPPS           $0x1e, Z13, Z14, K2
-	VSUBPS.BCST      constants_avx512<>+768(SB), Z14, Z13
-	VBLENDMPS        Z13, Z14, K2, Z4
-	VCMPPS           $0x1e, Z3, Z12, K2
-	VCVTPS2DQ        Z4, Z12
-	VPANDD.BCST      constants_avx512<>+4288(SB), Z12, Z12
-	VCVTDQ2PS        Z12, Z12
-	VBROADCASTSS     constants_avx512<>+4224(SB), Z13
-	VBLENDMPS        Z12, Z13, K2, Z5
-	VDIVPS           Z5, Z3, Z12
-	VMULPS           Z2, Z12, Z12
-	VBROADCASTSS     constants_avx512<>+1792(SB), Z13
-	VBLENDMPS        Z13, Z12, K1, Z6
+	VBROADCASTSS     constants_avx512<>+4032(SB), Z8
+	VMAXPS           Z3, Z8, Z3
+	VMOVUPS          (R8)(DX*1), Z8
+	VADDPS.BCST      constants_avx512<>+832(SB), Z8, Z8
+	VSQRTPS          Z8, Z8
+	VMULPS           Z1, Z8, Z8
+	VMULPS.BCST      constants_avx512<>+4096(SB), Z3, Z9
+	VMINPS           Z8, Z9, Z8
+	VMAXPS           Z8, Z3, Z8
+	VFMADD231PS.BCST constants_avx512<>+1728(SB), Z3, Z8
+	VCMPPS.BCST      $0x16, constants_avx512<>+4160(SB), Z8, K1
+	VDIVPS           Z8, Z3, Z9
+	VMULPS.BCST      constants_avx512<>+4224(SB), Z9, Z9
+	VCVTPS2DQ        Z9, Z10
+	VCVTDQ2PS        Z10, Z10
+	VCMPPS           $0x1e, Z9, Z10, K2
+	VSUBPS.BCST      constants_avx512<>+768(SB), Z10, Z9
+	VBLENDMPS        Z9, Z10, K2, Z4
+	VCMPPS           $0x1e, Z3, Z8, K2
+	VCVTPS2DQ        Z4, Z8
+	VPANDD.BCST      constants_avx512<>+4288(SB), Z8, Z8
+	VCVTDQ2PS        Z8, Z8
+	VBROADCASTSS     constants_avx512<>+4224(SB), Z9
+	VBLENDMPS        Z8, Z9, K2, Z5
+	VDIVPS           Z5, Z3, Z8
+	VMULPS           Z2, Z8, Z8
+	VBROADCASTSS     constants_avx512<>+1792(SB), Z9
+	VBLENDMPS        Z9, Z8, K1, Z9
 	VDIVPS           Z3, Z5, Z3
-	VBROADCASTSS     constants_avx512<>+1728(SB), Z12
-	VBLENDMPS        Z12, Z3, K1, Z7
-	VMOVUPS          Z6, (BX)(DX*1)
-	VMOVUPS          Z7, (SI)(DX*1)
+	VBROADCASTSS     constants_avx512<>+1728(SB), Z8
+	VBLENDMPS        Z8, Z3, K1, Z8
+	VMOVUPS          Z9, (BX)(DX*1)
+	VMOVUPS          Z8, (SI)(DX*1)
 	ADDQ             $0x00000040, DX
 	SUBQ             $0x10, CX
 	JGE              loop
@@ -11532,22 +11848,22 @@ rest:
 	VCVTDQ2PS        Z4, Z4
 	VCMPPS           $0x1e, Z3, Z4, K3
 	VSUBPS.BCST      constants_avx512<>+768(SB), Z4, Z3
-	VBLENDMPS        Z3, Z4, K3, Z8
+	VBLENDMPS        Z3, Z4, K3, Z6
 	VCMPPS           $0x1e, Z0, Z1, K3
-	VCVTPS2DQ        Z8, Z1
+	VCVTPS2DQ        Z6, Z1
 	VPANDD.BCST      constants_avx512<>+4288(SB), Z1, Z1
 	VCVTDQ2PS        Z1, Z1
 	VBROADCASTSS     constants_avx512<>+4224(SB), Z3
-	VBLENDMPS        Z1, Z3, K3, Z9
-	VDIVPS           Z9, Z0, Z1
+	VBLENDMPS        Z1, Z3, K3, Z7
+	VDIVPS           Z7, Z0, Z1
 	VMULPS           Z2, Z1, Z1
 	VBROADCASTSS     constants_avx512<>+1792(SB), Z2
-	VBLENDMPS        Z2, Z1, K2, Z10
-	VDIVPS           Z0, Z9, Z0
+	VBLENDMPS        Z2, Z1, K2, Z2
+	VDIVPS           Z0, Z7, Z0
 	VBROADCASTSS     constants_avx512<>+1728(SB), Z1
-	VBLENDMPS        Z1, Z0, K2, Z11
-	VMOVUPS          Z10, K1, (BX)(DX*1)
-	VMOVUPS          Z11, K1, (SI)(DX*1)
+	VBLENDMPS        Z1, Z0, K2, Z1
+	VMOVUPS          Z2, K1, (BX)(DX*1)
+	VMOVUPS          Z1, K1, (SI)(DX*1)
 	ADDQ             $0x00000040, DX
 
 done:
@@ -12070,7 +12386,7 @@ TEXT ·vecRowsBytes_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
-	MOVQ         368(AX), BX
+	MOVQ         376(AX), BX
 	MOVQ         56(AX), SI
 	MOVQ         32(AX), DI
 	MOVQ         8(AX), R8
@@ -12082,7 +12398,7 @@ TEXT ·vecRowsBytes_avx512(SB), $0-8
 	MOVQ         CX, R12
 
 row:
-	MOVQ         344(AX), CX
+	MOVQ         352(AX), CX
 	VBROADCASTSS (CX)(R11*4), Z0
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
 	MOVQ         R12, CX
@@ -12275,18 +12591,18 @@ done:
 	VADDPS     Z0, Z2, Z2
 	VSHUFPS    $0xb1, Z2, Z2, Z0
 	VADDPS     Z0, Z2, Z2
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X2, (CX)(R11*4)
-	ADDQ       336(AX), SI
-	ADDQ       328(AX), DI
-	ADDQ       304(AX), R8
-	ADDQ       312(AX), R9
-	ADDQ       320(AX), R10
-	ADDQ       296(AX), R12
+	ADDQ       344(AX), SI
+	ADDQ       336(AX), DI
+	ADDQ       312(AX), R8
+	ADDQ       320(AX), R9
+	ADDQ       328(AX), R10
+	ADDQ       304(AX), R12
 	INCQ       R11
-	CMPQ       R11, 288(AX)
+	CMPQ       R11, 296(AX)
 	JLT        row
-	MOVQ       BX, 368(AX)
+	MOVQ       BX, 376(AX)
 	VZEROUPPER
 	RET
 
@@ -12525,9 +12841,9 @@ TEXT ·vecRowsScaleSums_avx512(SB), $0-8
 	MOVQ         CX, R10
 
 row:
-	MOVQ         344(AX), CX
-	VBROADCASTSS (CX)(R9*4), Z0
 	MOVQ         352(AX), CX
+	VBROADCASTSS (CX)(R9*4), Z0
+	MOVQ         360(AX), CX
 	VBROADCASTSS (CX)(R9*4), Z1
 	MOVQ         R10, CX
 	XORQ         DX, DX
@@ -12570,13 +12886,13 @@ rest:
 	ADDQ        $0x00000040, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 312(AX), DI
-	ADDQ 320(AX), R8
-	ADDQ 296(AX), R10
+	ADDQ 344(AX), BX
+	ADDQ 312(AX), SI
+	ADDQ 320(AX), DI
+	ADDQ 328(AX), R8
+	ADDQ 304(AX), R10
 	INCQ R9
-	CMPQ R9, 288(AX)
+	CMPQ R9, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -12620,11 +12936,11 @@ rest:
 	ADDQ      $0x00000040, DX
 
 done:
-	ADDQ 336(AX), BX
-	ADDQ 304(AX), SI
-	ADDQ 296(AX), R8
+	ADDQ 344(AX), BX
+	ADDQ 312(AX), SI
+	ADDQ 304(AX), R8
 	INCQ DI
-	CMPQ DI, 288(AX)
+	CMPQ DI, 296(AX)
 	JLT  row
 	VZEROUPPER
 	RET
@@ -12645,9 +12961,9 @@ TEXT ·vecRowsQuantizeSums_avx512(SB), $0-8
 	MOVQ         CX, R9
 
 row:
-	MOVQ         344(AX), CX
-	VBROADCASTSS (CX)(R8*4), Z0
 	MOVQ         352(AX), CX
+	VBROADCASTSS (CX)(R8*4), Z0
+	MOVQ         360(AX), CX
 	VBROADCASTSS (CX)(R8*4), Z1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
 	MOVQ         R9, CX
@@ -12773,14 +13089,14 @@ done:
 	VPMAXSD    Z0, Z3, Z3
 	VSHUFPS    $0xb1, Z3, Z3, Z0
 	VPMAXSD    Z0, Z3, Z3
-	MOVQ       360(AX), CX
+	MOVQ       368(AX), CX
 	VMOVSS     X3, (CX)(R8*4)
-	ADDQ       336(AX), BX
-	ADDQ       304(AX), SI
-	ADDQ       312(AX), DI
-	ADDQ       296(AX), R9
+	ADDQ       344(AX), BX
+	ADDQ       312(AX), SI
+	ADDQ       320(AX), DI
+	ADDQ       304(AX), R9
 	INCQ       R8
-	CMPQ       R8, 288(AX)
+	CMPQ       R8, 296(AX)
 	JLT        row
 	VZEROUPPER
 	RET
@@ -13419,100 +13735,121 @@ TEXT ·vecRMSProp_avx512(SB), $0-8
 	VBROADCASTSS 96(AX), Z0
 	VBROADCASTSS 104(AX), Z1
 	VBROADCASTSS 112(AX), Z2
-	VBROADCASTSS 128(AX), Z3
-	VBROADCASTSS 120(AX), Z4
-	VBROADCASTSS 88(AX), Z5
+	VBROADCASTSS 160(AX), Z3
+	VBROADCASTSS 128(AX), Z4
+	VBROADCASTSS 120(AX), Z5
+	VBROADCASTSS 88(AX), Z6
 	SUBQ         $0x40, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2176(SI)(DX*1)
-	PREFETCHT0 2240(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2112(DI)(DX*1)
-	PREFETCHT0 2176(DI)(DX*1)
-	PREFETCHT0 2240(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2112(R8)(DX*1)
-	PREFETCHT0 2176(R8)(DX*1)
-	PREFETCHT0 2240(R8)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
-	PREFETCHT0 2176(BX)(DX*1)
-	PREFETCHT0 2240(BX)(DX*1)
-	VMOVUPS    (SI)(DX*1), Z6
-	VMOVUPS    64(SI)(DX*1), Z7
-	VMOVUPS    128(SI)(DX*1), Z8
-	VMOVUPS    192(SI)(DX*1), Z9
-	VMOVUPS    (DI)(DX*1), Z10
-	VMOVUPS    64(DI)(DX*1), Z11
-	VMOVUPS    128(DI)(DX*1), Z12
-	VMOVUPS    192(DI)(DX*1), Z13
-	VMULPS     Z6, Z0, Z14
-	VMULPS     Z7, Z0, Z15
-	VMULPS     Z8, Z0, Z16
-	VMULPS     Z9, Z0, Z17
-	VADDPS     Z14, Z10, Z10
-	VADDPS     Z15, Z11, Z11
-	VADDPS     Z16, Z12, Z12
-	VADDPS     Z17, Z13, Z13
-	VMULPS     Z10, Z10, Z14
-	VMULPS     Z11, Z11, Z15
-	VMULPS     Z12, Z12, Z16
-	VMULPS     Z13, Z13, Z17
-	VMOVUPS    (R8)(DX*1), Z18
-	VMOVUPS    64(R8)(DX*1), Z19
-	VMOVUPS    128(R8)(DX*1), Z20
-	VMOVUPS    192(R8)(DX*1), Z21
-	VMULPS     Z18, Z1, Z18
-	VMULPS     Z19, Z1, Z19
-	VMULPS     Z20, Z1, Z20
-	VMULPS     Z21, Z1, Z21
-	VMULPS     Z14, Z2, Z14
-	VMULPS     Z15, Z2, Z15
-	VMULPS     Z16, Z2, Z16
-	VMULPS     Z17, Z2, Z17
-	VADDPS     Z14, Z18, Z14
-	VADDPS     Z15, Z19, Z15
-	VADDPS     Z16, Z20, Z16
-	VADDPS     Z17, Z21, Z17
-	VADDPS     Z3, Z14, Z18
-	VADDPS     Z3, Z15, Z19
-	VADDPS     Z3, Z16, Z20
-	VADDPS     Z3, Z17, Z21
-	VSQRTPS    Z18, Z18
-	VSQRTPS    Z19, Z19
-	VSQRTPS    Z20, Z20
-	VSQRTPS    Z21, Z21
-	VADDPS     Z4, Z18, Z18
-	VADDPS     Z4, Z19, Z19
-	VADDPS     Z4, Z20, Z20
-	VADDPS     Z4, Z21, Z21
-	VDIVPS     Z18, Z10, Z10
-	VDIVPS     Z19, Z11, Z11
-	VDIVPS     Z20, Z12, Z12
-	VDIVPS     Z21, Z13, Z13
-	VMULPS     Z10, Z5, Z10
-	VMULPS     Z11, Z5, Z11
-	VMULPS     Z12, Z5, Z12
-	VMULPS     Z13, Z5, Z13
-	VSUBPS     Z10, Z6, Z6
-	VSUBPS     Z11, Z7, Z7
-	VSUBPS     Z12, Z8, Z8
-	VSUBPS     Z13, Z9, Z9
-	VMOVUPS    Z14, (R8)(DX*1)
-	VMOVUPS    Z6, (BX)(DX*1)
-	VMOVUPS    Z15, 64(R8)(DX*1)
-	VMOVUPS    Z7, 64(BX)(DX*1)
-	VMOVUPS    Z16, 128(R8)(DX*1)
-	VMOVUPS    Z8, 128(BX)(DX*1)
-	VMOVUPS    Z17, 192(R8)(DX*1)
-	VMOVUPS    Z9, 192(BX)(DX*1)
-	ADDQ       $0x00000100, DX
-	SUBQ       $0x40, CX
-	JGE        abreast
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2240(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	PREFETCHT0   2240(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2112(R8)(DX*1)
+	PREFETCHT0   2176(R8)(DX*1)
+	PREFETCHT0   2240(R8)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2240(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z7
+	VMOVUPS      64(SI)(DX*1), Z8
+	VMOVUPS      128(SI)(DX*1), Z9
+	VMOVUPS      192(SI)(DX*1), Z10
+	VMOVUPS      (DI)(DX*1), Z11
+	VMOVUPS      64(DI)(DX*1), Z12
+	VMOVUPS      128(DI)(DX*1), Z13
+	VMOVUPS      192(DI)(DX*1), Z14
+	VMULPS       Z7, Z0, Z15
+	VMULPS       Z8, Z0, Z16
+	VMULPS       Z9, Z0, Z17
+	VMULPS       Z10, Z0, Z18
+	VADDPS       Z15, Z11, Z11
+	VADDPS       Z16, Z12, Z12
+	VADDPS       Z17, Z13, Z13
+	VADDPS       Z18, Z14, Z14
+	VMULPS       Z11, Z11, Z15
+	VMULPS       Z12, Z12, Z16
+	VMULPS       Z13, Z13, Z17
+	VMULPS       Z14, Z14, Z18
+	VMOVUPS      (R8)(DX*1), Z19
+	VMOVUPS      64(R8)(DX*1), Z20
+	VMOVUPS      128(R8)(DX*1), Z21
+	VMOVUPS      192(R8)(DX*1), Z22
+	VMULPS       Z19, Z1, Z19
+	VMULPS       Z20, Z1, Z20
+	VMULPS       Z21, Z1, Z21
+	VMULPS       Z22, Z1, Z22
+	VMULPS       Z15, Z2, Z15
+	VMULPS       Z16, Z2, Z16
+	VMULPS       Z17, Z2, Z17
+	VMULPS       Z18, Z2, Z18
+	VADDPS       Z15, Z19, Z15
+	VADDPS       Z16, Z20, Z16
+	VADDPS       Z17, Z21, Z17
+	VADDPS       Z18, Z22, Z18
+	VMOVUPS      Z15, Z19
+	VMOVUPS      Z16, Z20
+	VMOVUPS      Z17, Z21
+	VMOVUPS      Z18, Z22
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z19, Z19
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z20, Z20
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z21, Z21
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z22, Z22
+	VCMPPS       $0x11, Z3, Z19, K1
+	VCMPPS       $0x11, Z3, Z20, K2
+	VCMPPS       $0x11, Z3, Z21, K3
+	VCMPPS       $0x11, Z3, Z22, K4
+	VBROADCASTSS constants_avx512<>+1728(SB), Z19
+	VBLENDMPS    Z19, Z15, K1, Z19
+	VBROADCASTSS constants_avx512<>+1728(SB), Z20
+	VBLENDMPS    Z20, Z16, K2, Z20
+	VBROADCASTSS constants_avx512<>+1728(SB), Z21
+	VBLENDMPS    Z21, Z17, K3, Z21
+	VBROADCASTSS constants_avx512<>+1728(SB), Z22
+	VBLENDMPS    Z22, Z18, K4, Z22
+	VADDPS       Z4, Z15, Z15
+	VADDPS       Z4, Z16, Z16
+	VADDPS       Z4, Z17, Z17
+	VADDPS       Z4, Z18, Z18
+	VSQRTPS      Z15, Z15
+	VSQRTPS      Z16, Z16
+	VSQRTPS      Z17, Z17
+	VSQRTPS      Z18, Z18
+	VADDPS       Z5, Z15, Z15
+	VADDPS       Z5, Z16, Z16
+	VADDPS       Z5, Z17, Z17
+	VADDPS       Z5, Z18, Z18
+	VDIVPS       Z15, Z11, Z11
+	VDIVPS       Z16, Z12, Z12
+	VDIVPS       Z17, Z13, Z13
+	VDIVPS       Z18, Z14, Z14
+	VMULPS       Z11, Z6, Z11
+	VMULPS       Z12, Z6, Z12
+	VMULPS       Z13, Z6, Z13
+	VMULPS       Z14, Z6, Z14
+	VSUBPS       Z11, Z7, Z7
+	VSUBPS       Z12, Z8, Z8
+	VSUBPS       Z13, Z9, Z9
+	VSUBPS       Z14, Z10, Z10
+	VMOVUPS      Z19, (R8)(DX*1)
+	VMOVUPS      Z7, (BX)(DX*1)
+	VMOVUPS      Z20, 64(R8)(DX*1)
+	VMOVUPS      Z8, 64(BX)(DX*1)
+	VMOVUPS      Z21, 128(R8)(DX*1)
+	VMOVUPS      Z9, 128(BX)(DX*1)
+	VMOVUPS      Z22, 192(R8)(DX*1)
+	VMOVUPS      Z10, 192(BX)(DX*1)
+	ADDQ         $0x00000100, DX
+	SUBQ         $0x40, CX
+	JGE          abreast
 
 few:
 	ADDQ $0x40, CX
@@ -13520,59 +13857,69 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	VMOVUPS    (SI)(DX*1), Z6
-	VMOVUPS    (DI)(DX*1), Z7
-	VMULPS     Z6, Z0, Z8
-	VADDPS     Z8, Z7, Z7
-	VMULPS     Z7, Z7, Z8
-	VMOVUPS    (R8)(DX*1), Z9
-	VMULPS     Z9, Z1, Z9
-	VMULPS     Z8, Z2, Z8
-	VADDPS     Z8, Z9, Z8
-	VADDPS     Z3, Z8, Z9
-	VSQRTPS    Z9, Z9
-	VADDPS     Z4, Z9, Z9
-	VDIVPS     Z9, Z7, Z7
-	VMULPS     Z7, Z5, Z7
-	VSUBPS     Z7, Z6, Z6
-	VMOVUPS    Z8, (R8)(DX*1)
-	VMOVUPS    Z6, (BX)(DX*1)
-	ADDQ       $0x00000040, DX
-	SUBQ       $0x10, CX
-	JGE        loop
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (SI)(DX*1), Z7
+	VMOVUPS      (DI)(DX*1), Z8
+	VMULPS       Z7, Z0, Z9
+	VADDPS       Z9, Z8, Z8
+	VMULPS       Z8, Z8, Z9
+	VMOVUPS      (R8)(DX*1), Z10
+	VMULPS       Z10, Z1, Z10
+	VMULPS       Z9, Z2, Z9
+	VADDPS       Z9, Z10, Z9
+	VMOVUPS      Z9, Z10
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z10, Z10
+	VCMPPS       $0x11, Z3, Z10, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z10
+	VBLENDMPS    Z10, Z9, K1, Z10
+	VADDPS       Z4, Z9, Z9
+	VSQRTPS      Z9, Z9
+	VADDPS       Z5, Z9, Z9
+	VDIVPS       Z9, Z8, Z8
+	VMULPS       Z8, Z6, Z8
+	VSUBPS       Z8, Z7, Z7
+	VMOVUPS      Z10, (R8)(DX*1)
+	VMOVUPS      Z7, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
 
 rest:
-	ADDQ       $0x10, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	KMOVW      (CX), K1
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	VMOVUPS.Z  (SI)(DX*1), K1, Z6
-	VMOVUPS.Z  (DI)(DX*1), K1, Z7
-	VMULPS     Z6, Z0, Z0
-	VADDPS     Z0, Z7, Z0
-	VMULPS     Z0, Z0, Z7
-	VMOVUPS.Z  (R8)(DX*1), K1, Z8
-	VMULPS     Z8, Z1, Z1
-	VMULPS     Z7, Z2, Z2
-	VADDPS     Z2, Z1, Z1
-	VADDPS     Z3, Z1, Z2
-	VSQRTPS    Z2, Z2
-	VADDPS     Z4, Z2, Z2
-	VDIVPS     Z2, Z0, Z0
-	VMULPS     Z0, Z5, Z0
-	VSUBPS     Z0, Z6, Z0
-	VMOVUPS    Z1, K1, (R8)(DX*1)
-	VMOVUPS    Z0, K1, (BX)(DX*1)
-	ADDQ       $0x00000040, DX
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (SI)(DX*1), K1, Z7
+	VMOVUPS.Z    (DI)(DX*1), K1, Z8
+	VMULPS       Z7, Z0, Z0
+	VADDPS       Z0, Z8, Z0
+	VMULPS       Z0, Z0, Z8
+	VMOVUPS.Z    (R8)(DX*1), K1, Z9
+	VMULPS       Z9, Z1, Z1
+	VMULPS       Z8, Z2, Z2
+	VADDPS       Z2, Z1, Z1
+	VMOVUPS      Z1, Z2
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z2, Z2
+	VCMPPS       $0x11, Z3, Z2, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VBLENDMPS    Z2, Z1, K2, Z2
+	VADDPS       Z4, Z1, Z1
+	VSQRTPS      Z1, Z1
+	VADDPS       Z5, Z1, Z1
+	VDIVPS       Z1, Z0, Z0
+	VMULPS       Z0, Z6, Z0
+	VSUBPS       Z0, Z7, Z0
+	VMOVUPS      Z2, K1, (R8)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
 
 done:
 	VZEROUPPER
@@ -13592,121 +13939,162 @@ TEXT ·vecRMSPropM_avx512(SB), $0-8
 	VBROADCASTSS 96(AX), Z0
 	VBROADCASTSS 104(AX), Z1
 	VBROADCASTSS 112(AX), Z2
-	VBROADCASTSS 128(AX), Z3
-	VBROADCASTSS 120(AX), Z4
-	VBROADCASTSS 136(AX), Z5
-	VBROADCASTSS 88(AX), Z6
+	VBROADCASTSS 160(AX), Z3
+	VBROADCASTSS 128(AX), Z4
+	VBROADCASTSS 120(AX), Z5
+	VBROADCASTSS 136(AX), Z6
+	VBROADCASTSS 88(AX), Z7
 	SUBQ         $0x40, CX
 	JLT          few
 
 abreast:
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2112(DI)(DX*1)
-	PREFETCHT0 2176(DI)(DX*1)
-	PREFETCHT0 2240(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2112(R8)(DX*1)
-	PREFETCHT0 2176(R8)(DX*1)
-	PREFETCHT0 2240(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2112(R9)(DX*1)
-	PREFETCHT0 2176(R9)(DX*1)
-	PREFETCHT0 2240(R9)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
-	PREFETCHT0 2176(BX)(DX*1)
-	PREFETCHT0 2240(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2176(SI)(DX*1)
-	PREFETCHT0 2240(SI)(DX*1)
-	VMOVUPS    (DI)(DX*1), Z7
-	VMOVUPS    64(DI)(DX*1), Z8
-	VMOVUPS    128(DI)(DX*1), Z9
-	VMOVUPS    192(DI)(DX*1), Z10
-	VMOVUPS    (R8)(DX*1), Z11
-	VMOVUPS    64(R8)(DX*1), Z12
-	VMOVUPS    128(R8)(DX*1), Z13
-	VMOVUPS    192(R8)(DX*1), Z14
-	VMULPS     Z7, Z0, Z15
-	VMULPS     Z8, Z0, Z16
-	VMULPS     Z9, Z0, Z17
-	VMULPS     Z10, Z0, Z18
-	VADDPS     Z15, Z11, Z11
-	VADDPS     Z16, Z12, Z12
-	VADDPS     Z17, Z13, Z13
-	VADDPS     Z18, Z14, Z14
-	VMULPS     Z11, Z11, Z15
-	VMULPS     Z12, Z12, Z16
-	VMULPS     Z13, Z13, Z17
-	VMULPS     Z14, Z14, Z18
-	VMOVUPS    (R9)(DX*1), Z19
-	VMOVUPS    64(R9)(DX*1), Z20
-	VMOVUPS    128(R9)(DX*1), Z21
-	VMOVUPS    192(R9)(DX*1), Z22
-	VMULPS     Z19, Z1, Z19
-	VMULPS     Z20, Z1, Z20
-	VMULPS     Z21, Z1, Z21
-	VMULPS     Z22, Z1, Z22
-	VMULPS     Z15, Z2, Z15
-	VMULPS     Z16, Z2, Z16
-	VMULPS     Z17, Z2, Z17
-	VMULPS     Z18, Z2, Z18
-	VADDPS     Z15, Z19, Z15
-	VADDPS     Z16, Z20, Z16
-	VADDPS     Z17, Z21, Z17
-	VADDPS     Z18, Z22, Z18
-	VADDPS     Z3, Z15, Z19
-	VADDPS     Z3, Z16, Z20
-	VADDPS     Z3, Z17, Z21
-	VADDPS     Z3, Z18, Z22
-	VSQRTPS    Z19, Z19
-	VSQRTPS    Z20, Z20
-	VSQRTPS    Z21, Z21
-	VSQRTPS    Z22, Z22
-	VADDPS     Z4, Z19, Z19
-	VADDPS     Z4, Z20, Z20
-	VADDPS     Z4, Z21, Z21
-	VADDPS     Z4, Z22, Z22
-	VDIVPS     Z19, Z11, Z11
-	VDIVPS     Z20, Z12, Z12
-	VDIVPS     Z21, Z13, Z13
-	VDIVPS     Z22, Z14, Z14
-	VMOVUPS    (BX)(DX*1), Z19
-	VMOVUPS    64(BX)(DX*1), Z20
-	VMOVUPS    128(BX)(DX*1), Z21
-	VMOVUPS    192(BX)(DX*1), Z22
-	VMULPS     Z19, Z5, Z19
-	VMULPS     Z20, Z5, Z20
-	VMULPS     Z21, Z5, Z21
-	VMULPS     Z22, Z5, Z22
-	VADDPS     Z11, Z19, Z11
-	VADDPS     Z12, Z20, Z12
-	VADDPS     Z13, Z21, Z13
-	VADDPS     Z14, Z22, Z14
-	VMULPS     Z11, Z6, Z19
-	VMULPS     Z12, Z6, Z20
-	VMULPS     Z13, Z6, Z21
-	VMULPS     Z14, Z6, Z22
-	VSUBPS     Z19, Z7, Z7
-	VSUBPS     Z20, Z8, Z8
-	VSUBPS     Z21, Z9, Z9
-	VSUBPS     Z22, Z10, Z10
-	VMOVUPS    Z15, (R9)(DX*1)
-	VMOVUPS    Z11, (BX)(DX*1)
-	VMOVUPS    Z7, (SI)(DX*1)
-	VMOVUPS    Z16, 64(R9)(DX*1)
-	VMOVUPS    Z12, 64(BX)(DX*1)
-	VMOVUPS    Z8, 64(SI)(DX*1)
-	VMOVUPS    Z17, 128(R9)(DX*1)
-	VMOVUPS    Z13, 128(BX)(DX*1)
-	VMOVUPS    Z9, 128(SI)(DX*1)
-	VMOVUPS    Z18, 192(R9)(DX*1)
-	VMOVUPS    Z14, 192(BX)(DX*1)
-	VMOVUPS    Z10, 192(SI)(DX*1)
-	ADDQ       $0x00000100, DX
-	SUBQ       $0x40, CX
-	JGE        abreast
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	PREFETCHT0   2240(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2112(R8)(DX*1)
+	PREFETCHT0   2176(R8)(DX*1)
+	PREFETCHT0   2240(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
+	PREFETCHT0   2176(R9)(DX*1)
+	PREFETCHT0   2240(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2240(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2240(SI)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z8
+	VMOVUPS      64(DI)(DX*1), Z9
+	VMOVUPS      128(DI)(DX*1), Z10
+	VMOVUPS      192(DI)(DX*1), Z11
+	VMOVUPS      (R8)(DX*1), Z12
+	VMOVUPS      64(R8)(DX*1), Z13
+	VMOVUPS      128(R8)(DX*1), Z14
+	VMOVUPS      192(R8)(DX*1), Z15
+	VMULPS       Z8, Z0, Z16
+	VMULPS       Z9, Z0, Z17
+	VMULPS       Z10, Z0, Z18
+	VMULPS       Z11, Z0, Z19
+	VADDPS       Z16, Z12, Z12
+	VADDPS       Z17, Z13, Z13
+	VADDPS       Z18, Z14, Z14
+	VADDPS       Z19, Z15, Z15
+	VMULPS       Z12, Z12, Z16
+	VMULPS       Z13, Z13, Z17
+	VMULPS       Z14, Z14, Z18
+	VMULPS       Z15, Z15, Z19
+	VMOVUPS      (R9)(DX*1), Z20
+	VMOVUPS      64(R9)(DX*1), Z21
+	VMOVUPS      128(R9)(DX*1), Z22
+	VMOVUPS      192(R9)(DX*1), Z23
+	VMULPS       Z20, Z1, Z20
+	VMULPS       Z21, Z1, Z21
+	VMULPS       Z22, Z1, Z22
+	VMULPS       Z23, Z1, Z23
+	VMULPS       Z16, Z2, Z16
+	VMULPS       Z17, Z2, Z17
+	VMULPS       Z18, Z2, Z18
+	VMULPS       Z19, Z2, Z19
+	VADDPS       Z16, Z20, Z16
+	VADDPS       Z17, Z21, Z17
+	VADDPS       Z18, Z22, Z18
+	VADDPS       Z19, Z23, Z19
+	VMOVUPS      Z16, Z20
+	VMOVUPS      Z17, Z21
+	VMOVUPS      Z18, Z22
+	VMOVUPS      Z19, Z23
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z20, Z20
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z21, Z21
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z22, Z22
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z23, Z23
+	VCMPPS       $0x11, Z3, Z20, K1
+	VCMPPS       $0x11, Z3, Z21, K2
+	VCMPPS       $0x11, Z3, Z22, K3
+	VCMPPS       $0x11, Z3, Z23, K4
+	VBROADCASTSS constants_avx512<>+1728(SB), Z20
+	VBLENDMPS    Z20, Z16, K1, Z20
+	VBROADCASTSS constants_avx512<>+1728(SB), Z21
+	VBLENDMPS    Z21, Z17, K2, Z21
+	VBROADCASTSS constants_avx512<>+1728(SB), Z22
+	VBLENDMPS    Z22, Z18, K3, Z22
+	VBROADCASTSS constants_avx512<>+1728(SB), Z23
+	VBLENDMPS    Z23, Z19, K4, Z23
+	VADDPS       Z4, Z16, Z16
+	VADDPS       Z4, Z17, Z17
+	VADDPS       Z4, Z18, Z18
+	VADDPS       Z4, Z19, Z19
+	VSQRTPS      Z16, Z16
+	VSQRTPS      Z17, Z17
+	VSQRTPS      Z18, Z18
+	VSQRTPS      Z19, Z19
+	VADDPS       Z5, Z16, Z16
+	VADDPS       Z5, Z17, Z17
+	VADDPS       Z5, Z18, Z18
+	VADDPS       Z5, Z19, Z19
+	VDIVPS       Z16, Z12, Z12
+	VDIVPS       Z17, Z13, Z13
+	VDIVPS       Z18, Z14, Z14
+	VDIVPS       Z19, Z15, Z15
+	VMOVUPS      (BX)(DX*1), Z16
+	VMOVUPS      64(BX)(DX*1), Z17
+	VMOVUPS      128(BX)(DX*1), Z18
+	VMOVUPS      192(BX)(DX*1), Z19
+	VMULPS       Z16, Z6, Z16
+	VMULPS       Z17, Z6, Z17
+	VMULPS       Z18, Z6, Z18
+	VMULPS       Z19, Z6, Z19
+	VADDPS       Z12, Z16, Z12
+	VADDPS       Z13, Z17, Z13
+	VADDPS       Z14, Z18, Z14
+	VADDPS       Z15, Z19, Z15
+	VMOVUPS      Z12, Z16
+	VMOVUPS      Z13, Z17
+	VMOVUPS      Z14, Z18
+	VMOVUPS      Z15, Z19
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z16, Z16
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z17, Z17
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z18, Z18
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z19, Z19
+	VCMPPS       $0x11, Z3, Z16, K1
+	VCMPPS       $0x11, Z3, Z17, K2
+	VCMPPS       $0x11, Z3, Z18, K3
+	VCMPPS       $0x11, Z3, Z19, K4
+	VBROADCASTSS constants_avx512<>+1728(SB), Z16
+	VBLENDMPS    Z16, Z12, K1, Z16
+	VBROADCASTSS constants_avx512<>+1728(SB), Z17
+	VBLENDMPS    Z17, Z13, K2, Z17
+	VBROADCASTSS constants_avx512<>+1728(SB), Z18
+	VBLENDMPS    Z18, Z14, K3, Z18
+	VBROADCASTSS constants_avx512<>+1728(SB), Z19
+	VBLENDMPS    Z19, Z15, K4, Z19
+	VMULPS       Z12, Z7, Z12
+	VMULPS       Z13, Z7, Z13
+	VMULPS       Z14, Z7, Z14
+	VMULPS       Z15, Z7, Z15
+	VSUBPS       Z12, Z8, Z8
+	VSUBPS       Z13, Z9, Z9
+	VSUBPS       Z14, Z10, Z10
+	VSUBPS       Z15, Z11, Z11
+	VMOVUPS      Z20, (R9)(DX*1)
+	VMOVUPS      Z16, (BX)(DX*1)
+	VMOVUPS      Z8, (SI)(DX*1)
+	VMOVUPS      Z21, 64(R9)(DX*1)
+	VMOVUPS      Z17, 64(BX)(DX*1)
+	VMOVUPS      Z9, 64(SI)(DX*1)
+	VMOVUPS      Z22, 128(R9)(DX*1)
+	VMOVUPS      Z18, 128(BX)(DX*1)
+	VMOVUPS      Z10, 128(SI)(DX*1)
+	VMOVUPS      Z23, 192(R9)(DX*1)
+	VMOVUPS      Z19, 192(BX)(DX*1)
+	VMOVUPS      Z11, 192(SI)(DX*1)
+	ADDQ         $0x00000100, DX
+	SUBQ         $0x40, CX
+	JGE          abreast
 
 few:
 	ADDQ $0x40, CX
@@ -13714,69 +14102,89 @@ few:
 	JLT  rest
 
 loop:
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS    (DI)(DX*1), Z7
-	VMOVUPS    (R8)(DX*1), Z8
-	VMULPS     Z7, Z0, Z9
-	VADDPS     Z9, Z8, Z8
-	VMULPS     Z8, Z8, Z9
-	VMOVUPS    (R9)(DX*1), Z10
-	VMULPS     Z10, Z1, Z10
-	VMULPS     Z9, Z2, Z9
-	VADDPS     Z9, Z10, Z9
-	VADDPS     Z3, Z9, Z10
-	VSQRTPS    Z10, Z10
-	VADDPS     Z4, Z10, Z10
-	VDIVPS     Z10, Z8, Z8
-	VMOVUPS    (BX)(DX*1), Z10
-	VMULPS     Z10, Z5, Z10
-	VADDPS     Z8, Z10, Z8
-	VMULPS     Z8, Z6, Z10
-	VSUBPS     Z10, Z7, Z7
-	VMOVUPS    Z9, (R9)(DX*1)
-	VMOVUPS    Z8, (BX)(DX*1)
-	VMOVUPS    Z7, (SI)(DX*1)
-	ADDQ       $0x00000040, DX
-	SUBQ       $0x10, CX
-	JGE        loop
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z8
+	VMOVUPS      (R8)(DX*1), Z9
+	VMULPS       Z8, Z0, Z10
+	VADDPS       Z10, Z9, Z9
+	VMULPS       Z9, Z9, Z10
+	VMOVUPS      (R9)(DX*1), Z11
+	VMULPS       Z11, Z1, Z11
+	VMULPS       Z10, Z2, Z10
+	VADDPS       Z10, Z11, Z10
+	VMOVUPS      Z10, Z11
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z11, Z11
+	VCMPPS       $0x11, Z3, Z11, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z11
+	VBLENDMPS    Z11, Z10, K1, Z11
+	VADDPS       Z4, Z10, Z10
+	VSQRTPS      Z10, Z10
+	VADDPS       Z5, Z10, Z10
+	VDIVPS       Z10, Z9, Z9
+	VMOVUPS      (BX)(DX*1), Z10
+	VMULPS       Z10, Z6, Z10
+	VADDPS       Z9, Z10, Z9
+	VMOVUPS      Z9, Z10
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z10, Z10
+	VCMPPS       $0x11, Z3, Z10, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z10
+	VBLENDMPS    Z10, Z9, K1, Z10
+	VMULPS       Z9, Z7, Z9
+	VSUBPS       Z9, Z8, Z8
+	VMOVUPS      Z11, (R9)(DX*1)
+	VMOVUPS      Z10, (BX)(DX*1)
+	VMOVUPS      Z8, (SI)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
 
 rest:
-	ADDQ       $0x10, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	KMOVW      (CX), K1
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	VMOVUPS.Z  (DI)(DX*1), K1, Z7
-	VMOVUPS.Z  (R8)(DX*1), K1, Z8
-	VMULPS     Z7, Z0, Z0
-	VADDPS     Z0, Z8, Z0
-	VMULPS     Z0, Z0, Z8
-	VMOVUPS.Z  (R9)(DX*1), K1, Z9
-	VMULPS     Z9, Z1, Z1
-	VMULPS     Z8, Z2, Z2
-	VADDPS     Z2, Z1, Z1
-	VADDPS     Z3, Z1, Z2
-	VSQRTPS    Z2, Z2
-	VADDPS     Z4, Z2, Z2
-	VDIVPS     Z2, Z0, Z0
-	VMOVUPS.Z  (BX)(DX*1), K1, Z2
-	VMULPS     Z2, Z5, Z2
-	VADDPS     Z0, Z2, Z0
-	VMULPS     Z0, Z6, Z2
-	VSUBPS     Z2, Z7, Z2
-	VMOVUPS    Z1, K1, (R9)(DX*1)
-	VMOVUPS    Z0, K1, (BX)(DX*1)
-	VMOVUPS    Z2, K1, (SI)(DX*1)
-	ADDQ       $0x00000040, DX
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (DI)(DX*1), K1, Z8
+	VMOVUPS.Z    (R8)(DX*1), K1, Z9
+	VMULPS       Z8, Z0, Z0
+	VADDPS       Z0, Z9, Z0
+	VMULPS       Z0, Z0, Z9
+	VMOVUPS.Z    (R9)(DX*1), K1, Z10
+	VMULPS       Z10, Z1, Z1
+	VMULPS       Z9, Z2, Z2
+	VADDPS       Z2, Z1, Z1
+	VMOVUPS      Z1, Z2
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z2, Z2
+	VCMPPS       $0x11, Z3, Z2, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VBLENDMPS    Z2, Z1, K2, Z2
+	VADDPS       Z4, Z1, Z1
+	VSQRTPS      Z1, Z1
+	VADDPS       Z5, Z1, Z1
+	VDIVPS       Z1, Z0, Z0
+	VMOVUPS.Z    (BX)(DX*1), K1, Z1
+	VMULPS       Z1, Z6, Z1
+	VADDPS       Z0, Z1, Z0
+	VMOVUPS      Z0, Z1
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z1, Z1
+	VCMPPS       $0x11, Z3, Z1, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z1
+	VBLENDMPS    Z1, Z0, K2, Z1
+	VMULPS       Z0, Z7, Z0
+	VSUBPS       Z0, Z8, Z0
+	VMOVUPS      Z2, K1, (R9)(DX*1)
+	VMOVUPS      Z1, K1, (BX)(DX*1)
+	VMOVUPS      Z0, K1, (SI)(DX*1)
+	ADDQ         $0x00000040, DX
 
 done:
 	VZEROUPPER
@@ -13796,7 +14204,565 @@ TEXT ·vecRMSPropC_avx512(SB), $0-8
 	VBROADCASTSS 96(AX), Z0
 	VBROADCASTSS 104(AX), Z1
 	VBROADCASTSS 112(AX), Z2
-	VBROADCASTSS 128(AX), Z3
+	VBROADCASTSS 160(AX), Z3
+	VBROADCASTSS 128(AX), Z4
+	VBROADCASTSS 120(AX), Z5
+	VBROADCASTSS 88(AX), Z6
+	SUBQ         $0x30, CX
+	JLT          few
+
+abreast:
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2112(R8)(DX*1)
+	PREFETCHT0   2176(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
+	PREFETCHT0   2176(R9)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z7
+	VMOVUPS      64(DI)(DX*1), Z8
+	VMOVUPS      128(DI)(DX*1), Z9
+	VMOVUPS      (R8)(DX*1), Z10
+	VMOVUPS      64(R8)(DX*1), Z11
+	VMOVUPS      128(R8)(DX*1), Z12
+	VMULPS       Z7, Z0, Z13
+	VMULPS       Z8, Z0, Z14
+	VMULPS       Z9, Z0, Z15
+	VADDPS       Z13, Z10, Z10
+	VADDPS       Z14, Z11, Z11
+	VADDPS       Z15, Z12, Z12
+	VMULPS       Z10, Z10, Z13
+	VMULPS       Z11, Z11, Z14
+	VMULPS       Z12, Z12, Z15
+	VMOVUPS      (R9)(DX*1), Z16
+	VMOVUPS      64(R9)(DX*1), Z17
+	VMOVUPS      128(R9)(DX*1), Z18
+	VMULPS       Z16, Z1, Z16
+	VMULPS       Z17, Z1, Z17
+	VMULPS       Z18, Z1, Z18
+	VMULPS       Z13, Z2, Z13
+	VMULPS       Z14, Z2, Z14
+	VMULPS       Z15, Z2, Z15
+	VADDPS       Z13, Z16, Z13
+	VADDPS       Z14, Z17, Z14
+	VADDPS       Z15, Z18, Z15
+	VMOVUPS      Z13, Z16
+	VMOVUPS      Z14, Z17
+	VMOVUPS      Z15, Z18
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z16, Z16
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z17, Z17
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z18, Z18
+	VCMPPS       $0x11, Z3, Z16, K1
+	VCMPPS       $0x11, Z3, Z17, K2
+	VCMPPS       $0x11, Z3, Z18, K3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z16
+	VBLENDMPS    Z16, Z13, K1, Z16
+	VBROADCASTSS constants_avx512<>+1728(SB), Z17
+	VBLENDMPS    Z17, Z14, K2, Z17
+	VBROADCASTSS constants_avx512<>+1728(SB), Z18
+	VBLENDMPS    Z18, Z15, K3, Z18
+	VADDPS       Z4, Z13, Z13
+	VADDPS       Z4, Z14, Z14
+	VADDPS       Z4, Z15, Z15
+	VMOVUPS      (SI)(DX*1), Z19
+	VMOVUPS      64(SI)(DX*1), Z20
+	VMOVUPS      128(SI)(DX*1), Z21
+	VMULPS       Z19, Z1, Z19
+	VMULPS       Z20, Z1, Z20
+	VMULPS       Z21, Z1, Z21
+	VMULPS       Z10, Z2, Z22
+	VMULPS       Z11, Z2, Z23
+	VMULPS       Z12, Z2, Z24
+	VADDPS       Z22, Z19, Z19
+	VADDPS       Z23, Z20, Z20
+	VADDPS       Z24, Z21, Z21
+	VMOVUPS      Z19, Z22
+	VMOVUPS      Z20, Z23
+	VMOVUPS      Z21, Z24
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z22, Z22
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z23, Z23
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z24, Z24
+	VCMPPS       $0x11, Z3, Z22, K1
+	VCMPPS       $0x11, Z3, Z23, K2
+	VCMPPS       $0x11, Z3, Z24, K3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z22
+	VBLENDMPS    Z22, Z19, K1, Z22
+	VBROADCASTSS constants_avx512<>+1728(SB), Z23
+	VBLENDMPS    Z23, Z20, K2, Z23
+	VBROADCASTSS constants_avx512<>+1728(SB), Z24
+	VBLENDMPS    Z24, Z21, K3, Z24
+	VMULPS       Z19, Z19, Z19
+	VMULPS       Z20, Z20, Z20
+	VMULPS       Z21, Z21, Z21
+	VSUBPS       Z19, Z13, Z13
+	VSUBPS       Z20, Z14, Z14
+	VSUBPS       Z21, Z15, Z15
+	VBROADCASTSS constants_avx512<>+1728(SB), Z19
+	VMAXPS       Z13, Z19, Z13
+	VBROADCASTSS constants_avx512<>+1728(SB), Z19
+	VMAXPS       Z14, Z19, Z14
+	VBROADCASTSS constants_avx512<>+1728(SB), Z19
+	VMAXPS       Z15, Z19, Z15
+	VSQRTPS      Z13, Z13
+	VSQRTPS      Z14, Z14
+	VSQRTPS      Z15, Z15
+	VADDPS       Z5, Z13, Z13
+	VADDPS       Z5, Z14, Z14
+	VADDPS       Z5, Z15, Z15
+	VDIVPS       Z13, Z10, Z10
+	VDIVPS       Z14, Z11, Z11
+	VDIVPS       Z15, Z12, Z12
+	VMULPS       Z10, Z6, Z10
+	VMULPS       Z11, Z6, Z11
+	VMULPS       Z12, Z6, Z12
+	VSUBPS       Z10, Z7, Z7
+	VSUBPS       Z11, Z8, Z8
+	VSUBPS       Z12, Z9, Z9
+	VMOVUPS      Z16, (R9)(DX*1)
+	VMOVUPS      Z22, (SI)(DX*1)
+	VMOVUPS      Z7, (BX)(DX*1)
+	VMOVUPS      Z17, 64(R9)(DX*1)
+	VMOVUPS      Z23, 64(SI)(DX*1)
+	VMOVUPS      Z8, 64(BX)(DX*1)
+	VMOVUPS      Z18, 128(R9)(DX*1)
+	VMOVUPS      Z24, 128(SI)(DX*1)
+	VMOVUPS      Z9, 128(BX)(DX*1)
+	ADDQ         $0x000000c0, DX
+	SUBQ         $0x30, CX
+	JGE          abreast
+
+few:
+	ADDQ $0x30, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS      (DI)(DX*1), Z7
+	VMOVUPS      (R8)(DX*1), Z8
+	VMULPS       Z7, Z0, Z9
+	VADDPS       Z9, Z8, Z8
+	VMULPS       Z8, Z8, Z9
+	VMOVUPS      (R9)(DX*1), Z10
+	VMULPS       Z10, Z1, Z10
+	VMULPS       Z9, Z2, Z9
+	VADDPS       Z9, Z10, Z9
+	VMOVUPS      Z9, Z10
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z10, Z10
+	VCMPPS       $0x11, Z3, Z10, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z10
+	VBLENDMPS    Z10, Z9, K1, Z10
+	VADDPS       Z4, Z9, Z9
+	VMOVUPS      (SI)(DX*1), Z11
+	VMULPS       Z11, Z1, Z11
+	VMULPS       Z8, Z2, Z12
+	VADDPS       Z12, Z11, Z11
+	VMOVUPS      Z11, Z12
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z12, Z12
+	VCMPPS       $0x11, Z3, Z12, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z12
+	VBLENDMPS    Z12, Z11, K1, Z12
+	VMULPS       Z11, Z11, Z11
+	VSUBPS       Z11, Z9, Z9
+	VBROADCASTSS constants_avx512<>+1728(SB), Z11
+	VMAXPS       Z9, Z11, Z9
+	VSQRTPS      Z9, Z9
+	VADDPS       Z5, Z9, Z9
+	VDIVPS       Z9, Z8, Z8
+	VMULPS       Z8, Z6, Z8
+	VSUBPS       Z8, Z7, Z7
+	VMOVUPS      Z10, (R9)(DX*1)
+	VMOVUPS      Z12, (SI)(DX*1)
+	VMOVUPS      Z7, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	VMOVUPS.Z    (DI)(DX*1), K1, Z7
+	VMOVUPS.Z    (R8)(DX*1), K1, Z8
+	VMULPS       Z7, Z0, Z0
+	VADDPS       Z0, Z8, Z0
+	VMULPS       Z0, Z0, Z8
+	VMOVUPS.Z    (R9)(DX*1), K1, Z9
+	VMULPS       Z9, Z1, Z9
+	VMULPS       Z8, Z2, Z8
+	VADDPS       Z8, Z9, Z8
+	VMOVUPS      Z8, Z9
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z9, Z9
+	VCMPPS       $0x11, Z3, Z9, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z9
+	VBLENDMPS    Z9, Z8, K2, Z9
+	VADDPS       Z4, Z8, Z4
+	VMOVUPS.Z    (SI)(DX*1), K1, Z8
+	VMULPS       Z8, Z1, Z1
+	VMULPS       Z0, Z2, Z2
+	VADDPS       Z2, Z1, Z1
+	VMOVUPS      Z1, Z2
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z2, Z2
+	VCMPPS       $0x11, Z3, Z2, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VBLENDMPS    Z2, Z1, K2, Z2
+	VMULPS       Z1, Z1, Z1
+	VSUBPS       Z1, Z4, Z1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z3
+	VMAXPS       Z1, Z3, Z1
+	VSQRTPS      Z1, Z1
+	VADDPS       Z5, Z1, Z1
+	VDIVPS       Z1, Z0, Z0
+	VMULPS       Z0, Z6, Z0
+	VSUBPS       Z0, Z7, Z0
+	VMOVUPS      Z9, K1, (R9)(DX*1)
+	VMOVUPS      Z2, K1, (SI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecRMSPropCM_avx512(p *vector)
+// Requires: AVX, AVX512F, MMX+
+TEXT ·vecRMSPropCM_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         40(AX), BX
+	MOVQ         56(AX), SI
+	MOVQ         32(AX), DI
+	MOVQ         8(AX), R8
+	MOVQ         16(AX), R9
+	MOVQ         24(AX), R10
+	VBROADCASTSS 96(AX), Z0
+	VBROADCASTSS 104(AX), Z1
+	VBROADCASTSS 112(AX), Z2
+	VBROADCASTSS 160(AX), Z3
+	VBROADCASTSS 128(AX), Z4
+	VBROADCASTSS 120(AX), Z5
+	VBROADCASTSS 136(AX), Z6
+	VBROADCASTSS 88(AX), Z7
+	SUBQ         $0x30, CX
+	JLT          few
+
+abreast:
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2112(R8)(DX*1)
+	PREFETCHT0   2176(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2112(R9)(DX*1)
+	PREFETCHT0   2176(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2112(R10)(DX*1)
+	PREFETCHT0   2176(R10)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2112(DI)(DX*1)
+	PREFETCHT0   2176(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2112(BX)(DX*1)
+	PREFETCHT0   2176(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	PREFETCHT0   2112(SI)(DX*1)
+	PREFETCHT0   2176(SI)(DX*1)
+	VMOVUPS      (R8)(DX*1), Z8
+	VMOVUPS      64(R8)(DX*1), Z9
+	VMOVUPS      128(R8)(DX*1), Z10
+	VMOVUPS      (R9)(DX*1), Z11
+	VMOVUPS      64(R9)(DX*1), Z12
+	VMOVUPS      128(R9)(DX*1), Z13
+	VMULPS       Z8, Z0, Z14
+	VMULPS       Z9, Z0, Z15
+	VMULPS       Z10, Z0, Z16
+	VADDPS       Z14, Z11, Z11
+	VADDPS       Z15, Z12, Z12
+	VADDPS       Z16, Z13, Z13
+	VMULPS       Z11, Z11, Z14
+	VMULPS       Z12, Z12, Z15
+	VMULPS       Z13, Z13, Z16
+	VMOVUPS      (R10)(DX*1), Z17
+	VMOVUPS      64(R10)(DX*1), Z18
+	VMOVUPS      128(R10)(DX*1), Z19
+	VMULPS       Z17, Z1, Z17
+	VMULPS       Z18, Z1, Z18
+	VMULPS       Z19, Z1, Z19
+	VMULPS       Z14, Z2, Z14
+	VMULPS       Z15, Z2, Z15
+	VMULPS       Z16, Z2, Z16
+	VADDPS       Z14, Z17, Z14
+	VADDPS       Z15, Z18, Z15
+	VADDPS       Z16, Z19, Z16
+	VMOVUPS      Z14, Z17
+	VMOVUPS      Z15, Z18
+	VMOVUPS      Z16, Z19
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z17, Z17
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z18, Z18
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z19, Z19
+	VCMPPS       $0x11, Z3, Z17, K1
+	VCMPPS       $0x11, Z3, Z18, K2
+	VCMPPS       $0x11, Z3, Z19, K3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z17
+	VBLENDMPS    Z17, Z14, K1, Z17
+	VBROADCASTSS constants_avx512<>+1728(SB), Z18
+	VBLENDMPS    Z18, Z15, K2, Z18
+	VBROADCASTSS constants_avx512<>+1728(SB), Z19
+	VBLENDMPS    Z19, Z16, K3, Z19
+	VADDPS       Z4, Z14, Z14
+	VADDPS       Z4, Z15, Z15
+	VADDPS       Z4, Z16, Z16
+	VMOVUPS      (DI)(DX*1), Z20
+	VMOVUPS      64(DI)(DX*1), Z21
+	VMOVUPS      128(DI)(DX*1), Z22
+	VMULPS       Z20, Z1, Z20
+	VMULPS       Z21, Z1, Z21
+	VMULPS       Z22, Z1, Z22
+	VMULPS       Z11, Z2, Z23
+	VMULPS       Z12, Z2, Z24
+	VMULPS       Z13, Z2, Z25
+	VADDPS       Z23, Z20, Z20
+	VADDPS       Z24, Z21, Z21
+	VADDPS       Z25, Z22, Z22
+	VMOVUPS      Z20, Z23
+	VMOVUPS      Z21, Z24
+	VMOVUPS      Z22, Z25
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z23, Z23
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z24, Z24
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z25, Z25
+	VCMPPS       $0x11, Z3, Z23, K1
+	VCMPPS       $0x11, Z3, Z24, K2
+	VCMPPS       $0x11, Z3, Z25, K3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z23
+	VBLENDMPS    Z23, Z20, K1, Z23
+	VBROADCASTSS constants_avx512<>+1728(SB), Z24
+	VBLENDMPS    Z24, Z21, K2, Z24
+	VBROADCASTSS constants_avx512<>+1728(SB), Z25
+	VBLENDMPS    Z25, Z22, K3, Z25
+	VMULPS       Z20, Z20, Z20
+	VMULPS       Z21, Z21, Z21
+	VMULPS       Z22, Z22, Z22
+	VSUBPS       Z20, Z14, Z14
+	VSUBPS       Z21, Z15, Z15
+	VSUBPS       Z22, Z16, Z16
+	VBROADCASTSS constants_avx512<>+1728(SB), Z20
+	VMAXPS       Z14, Z20, Z14
+	VBROADCASTSS constants_avx512<>+1728(SB), Z20
+	VMAXPS       Z15, Z20, Z15
+	VBROADCASTSS constants_avx512<>+1728(SB), Z20
+	VMAXPS       Z16, Z20, Z16
+	VSQRTPS      Z14, Z14
+	VSQRTPS      Z15, Z15
+	VSQRTPS      Z16, Z16
+	VADDPS       Z5, Z14, Z14
+	VADDPS       Z5, Z15, Z15
+	VADDPS       Z5, Z16, Z16
+	VDIVPS       Z14, Z11, Z11
+	VDIVPS       Z15, Z12, Z12
+	VDIVPS       Z16, Z13, Z13
+	VMOVUPS      (BX)(DX*1), Z14
+	VMOVUPS      64(BX)(DX*1), Z15
+	VMOVUPS      128(BX)(DX*1), Z16
+	VMULPS       Z14, Z6, Z14
+	VMULPS       Z15, Z6, Z15
+	VMULPS       Z16, Z6, Z16
+	VADDPS       Z11, Z14, Z11
+	VADDPS       Z12, Z15, Z12
+	VADDPS       Z13, Z16, Z13
+	VMOVUPS      Z11, Z14
+	VMOVUPS      Z12, Z15
+	VMOVUPS      Z13, Z16
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z14, Z14
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z15, Z15
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z16, Z16
+	VCMPPS       $0x11, Z3, Z14, K1
+	VCMPPS       $0x11, Z3, Z15, K2
+	VCMPPS       $0x11, Z3, Z16, K3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z14
+	VBLENDMPS    Z14, Z11, K1, Z14
+	VBROADCASTSS constants_avx512<>+1728(SB), Z15
+	VBLENDMPS    Z15, Z12, K2, Z15
+	VBROADCASTSS constants_avx512<>+1728(SB), Z16
+	VBLENDMPS    Z16, Z13, K3, Z16
+	VMULPS       Z11, Z7, Z11
+	VMULPS       Z12, Z7, Z12
+	VMULPS       Z13, Z7, Z13
+	VSUBPS       Z11, Z8, Z8
+	VSUBPS       Z12, Z9, Z9
+	VSUBPS       Z13, Z10, Z10
+	VMOVUPS      Z17, (R10)(DX*1)
+	VMOVUPS      Z23, (DI)(DX*1)
+	VMOVUPS      Z14, (BX)(DX*1)
+	VMOVUPS      Z8, (SI)(DX*1)
+	VMOVUPS      Z18, 64(R10)(DX*1)
+	VMOVUPS      Z24, 64(DI)(DX*1)
+	VMOVUPS      Z15, 64(BX)(DX*1)
+	VMOVUPS      Z9, 64(SI)(DX*1)
+	VMOVUPS      Z19, 128(R10)(DX*1)
+	VMOVUPS      Z25, 128(DI)(DX*1)
+	VMOVUPS      Z16, 128(BX)(DX*1)
+	VMOVUPS      Z10, 128(SI)(DX*1)
+	ADDQ         $0x000000c0, DX
+	SUBQ         $0x30, CX
+	JGE          abreast
+
+few:
+	ADDQ $0x30, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS      (R8)(DX*1), Z8
+	VMOVUPS      (R9)(DX*1), Z9
+	VMULPS       Z8, Z0, Z10
+	VADDPS       Z10, Z9, Z9
+	VMULPS       Z9, Z9, Z10
+	VMOVUPS      (R10)(DX*1), Z11
+	VMULPS       Z11, Z1, Z11
+	VMULPS       Z10, Z2, Z10
+	VADDPS       Z10, Z11, Z10
+	VMOVUPS      Z10, Z11
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z11, Z11
+	VCMPPS       $0x11, Z3, Z11, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z11
+	VBLENDMPS    Z11, Z10, K1, Z11
+	VADDPS       Z4, Z10, Z10
+	VMOVUPS      (DI)(DX*1), Z12
+	VMULPS       Z12, Z1, Z12
+	VMULPS       Z9, Z2, Z13
+	VADDPS       Z13, Z12, Z12
+	VMOVUPS      Z12, Z13
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z13, Z13
+	VCMPPS       $0x11, Z3, Z13, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z13
+	VBLENDMPS    Z13, Z12, K1, Z13
+	VMULPS       Z12, Z12, Z12
+	VSUBPS       Z12, Z10, Z10
+	VBROADCASTSS constants_avx512<>+1728(SB), Z12
+	VMAXPS       Z10, Z12, Z10
+	VSQRTPS      Z10, Z10
+	VADDPS       Z5, Z10, Z10
+	VDIVPS       Z10, Z9, Z9
+	VMOVUPS      (BX)(DX*1), Z10
+	VMULPS       Z10, Z6, Z10
+	VADDPS       Z9, Z10, Z9
+	VMOVUPS      Z9, Z10
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z10, Z10
+	VCMPPS       $0x11, Z3, Z10, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z10
+	VBLENDMPS    Z10, Z9, K1, Z10
+	VMULPS       Z9, Z7, Z9
+	VSUBPS       Z9, Z8, Z8
+	VMOVUPS      Z11, (R10)(DX*1)
+	VMOVUPS      Z13, (DI)(DX*1)
+	VMOVUPS      Z10, (BX)(DX*1)
+	VMOVUPS      Z8, (SI)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	PREFETCHT0   2048(R8)(DX*1)
+	PREFETCHT0   2048(R9)(DX*1)
+	PREFETCHT0   2048(R10)(DX*1)
+	PREFETCHT0   2048(DI)(DX*1)
+	PREFETCHT0   2048(BX)(DX*1)
+	PREFETCHT0   2048(SI)(DX*1)
+	VMOVUPS.Z    (R8)(DX*1), K1, Z8
+	VMOVUPS.Z    (R9)(DX*1), K1, Z9
+	VMULPS       Z8, Z0, Z0
+	VADDPS       Z0, Z9, Z0
+	VMULPS       Z0, Z0, Z9
+	VMOVUPS.Z    (R10)(DX*1), K1, Z10
+	VMULPS       Z10, Z1, Z10
+	VMULPS       Z9, Z2, Z9
+	VADDPS       Z9, Z10, Z9
+	VMOVUPS      Z9, Z10
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z10, Z10
+	VCMPPS       $0x11, Z3, Z10, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z10
+	VBLENDMPS    Z10, Z9, K2, Z10
+	VADDPS       Z4, Z9, Z4
+	VMOVUPS.Z    (DI)(DX*1), K1, Z9
+	VMULPS       Z9, Z1, Z1
+	VMULPS       Z0, Z2, Z2
+	VADDPS       Z2, Z1, Z1
+	VMOVUPS      Z1, Z2
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z2, Z2
+	VCMPPS       $0x11, Z3, Z2, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VBLENDMPS    Z2, Z1, K2, Z2
+	VMULPS       Z1, Z1, Z1
+	VSUBPS       Z1, Z4, Z1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z4
+	VMAXPS       Z1, Z4, Z1
+	VSQRTPS      Z1, Z1
+	VADDPS       Z5, Z1, Z1
+	VDIVPS       Z1, Z0, Z0
+	VMOVUPS.Z    (BX)(DX*1), K1, Z1
+	VMULPS       Z1, Z6, Z1
+	VADDPS       Z0, Z1, Z0
+	VMOVUPS      Z0, Z1
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z1, Z1
+	VCMPPS       $0x11, Z3, Z1, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z1
+	VBLENDMPS    Z1, Z0, K2, Z1
+	VMULPS       Z0, Z7, Z0
+	VSUBPS       Z0, Z8, Z0
+	VMOVUPS      Z10, K1, (R10)(DX*1)
+	VMOVUPS      Z2, K1, (DI)(DX*1)
+	VMOVUPS      Z1, K1, (BX)(DX*1)
+	VMOVUPS      Z0, K1, (SI)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecAdadelta_avx512(p *vector)
+// Requires: AVX, AVX512F, MMX+
+TEXT ·vecAdadelta_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         56(AX), BX
+	MOVQ         32(AX), SI
+	MOVQ         8(AX), DI
+	MOVQ         16(AX), R8
+	MOVQ         24(AX), R9
+	VBROADCASTSS 96(AX), Z0
+	VBROADCASTSS 104(AX), Z1
+	VBROADCASTSS 112(AX), Z2
+	VBROADCASTSS 160(AX), Z3
 	VBROADCASTSS 120(AX), Z4
 	VBROADCASTSS 88(AX), Z5
 	SUBQ         $0x30, CX
@@ -13845,56 +14811,80 @@ abreast:
 	VADDPS       Z12, Z15, Z12
 	VADDPS       Z13, Z16, Z13
 	VADDPS       Z14, Z17, Z14
-	VADDPS       Z3, Z12, Z15
-	VADDPS       Z3, Z13, Z16
-	VADDPS       Z3, Z14, Z17
+	VMOVUPS      Z12, Z15
+	VMOVUPS      Z13, Z16
+	VMOVUPS      Z14, Z17
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z15, Z15
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z16, Z16
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z17, Z17
+	VCMPPS       $0x11, Z3, Z15, K1
+	VCMPPS       $0x11, Z3, Z16, K2
+	VCMPPS       $0x11, Z3, Z17, K3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z15
+	VBLENDMPS    Z15, Z12, K1, Z15
+	VBROADCASTSS constants_avx512<>+1728(SB), Z16
+	VBLENDMPS    Z16, Z13, K2, Z16
+	VBROADCASTSS constants_avx512<>+1728(SB), Z17
+	VBLENDMPS    Z17, Z14, K3, Z17
 	VMOVUPS      (SI)(DX*1), Z18
 	VMOVUPS      64(SI)(DX*1), Z19
 	VMOVUPS      128(SI)(DX*1), Z20
+	VADDPS       Z4, Z18, Z21
+	VADDPS       Z4, Z19, Z22
+	VADDPS       Z4, Z20, Z23
+	VADDPS       Z4, Z12, Z12
+	VADDPS       Z4, Z13, Z13
+	VADDPS       Z4, Z14, Z14
+	VDIVPS       Z12, Z21, Z12
+	VDIVPS       Z13, Z22, Z13
+	VDIVPS       Z14, Z23, Z14
+	VSQRTPS      Z12, Z12
+	VSQRTPS      Z13, Z13
+	VSQRTPS      Z14, Z14
+	VMULPS       Z12, Z9, Z9
+	VMULPS       Z13, Z10, Z10
+	VMULPS       Z14, Z11, Z11
+	VMULPS       Z9, Z9, Z12
+	VMULPS       Z10, Z10, Z13
+	VMULPS       Z11, Z11, Z14
 	VMULPS       Z18, Z1, Z18
 	VMULPS       Z19, Z1, Z19
 	VMULPS       Z20, Z1, Z20
-	VMULPS       Z9, Z2, Z21
-	VMULPS       Z10, Z2, Z22
-	VMULPS       Z11, Z2, Z23
-	VADDPS       Z21, Z18, Z18
-	VADDPS       Z22, Z19, Z19
-	VADDPS       Z23, Z20, Z20
-	VMULPS       Z18, Z18, Z21
-	VMULPS       Z19, Z19, Z22
-	VMULPS       Z20, Z20, Z23
-	VSUBPS       Z21, Z15, Z15
-	VSUBPS       Z22, Z16, Z16
-	VSUBPS       Z23, Z17, Z17
-	VBROADCASTSS constants_avx512<>+1728(SB), Z21
-	VMAXPS       Z15, Z21, Z15
-	VBROADCASTSS constants_avx512<>+1728(SB), Z21
-	VMAXPS       Z16, Z21, Z16
-	VBROADCASTSS constants_avx512<>+1728(SB), Z21
-	VMAXPS       Z17, Z21, Z17
-	VSQRTPS      Z15, Z15
-	VSQRTPS      Z16, Z16
-	VSQRTPS      Z17, Z17
-	VADDPS       Z4, Z15, Z15
-	VADDPS       Z4, Z16, Z16
-	VADDPS       Z4, Z17, Z17
-	VDIVPS       Z15, Z9, Z9
-	VDIVPS       Z16, Z10, Z10
-	VDIVPS       Z17, Z11, Z11
+	VMULPS       Z12, Z2, Z12
+	VMULPS       Z13, Z2, Z13
+	VMULPS       Z14, Z2, Z14
+	VADDPS       Z12, Z18, Z12
+	VADDPS       Z13, Z19, Z13
+	VADDPS       Z14, Z20, Z14
+	VMOVUPS      Z12, Z18
+	VMOVUPS      Z13, Z19
+	VMOVUPS      Z14, Z20
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z18, Z18
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z19, Z19
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z20, Z20
+	VCMPPS       $0x11, Z3, Z18, K1
+	VCMPPS       $0x11, Z3, Z19, K2
+	VCMPPS       $0x11, Z3, Z20, K3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z18
+	VBLENDMPS    Z18, Z12, K1, Z18
+	VBROADCASTSS constants_avx512<>+1728(SB), Z12
+	VBLENDMPS    Z12, Z13, K2, Z12
+	VBROADCASTSS constants_avx512<>+1728(SB), Z13
+	VBLENDMPS    Z13, Z14, K3, Z13
 	VMULPS       Z9, Z5, Z9
 	VMULPS       Z10, Z5, Z10
 	VMULPS       Z11, Z5, Z11
 	VSUBPS       Z9, Z6, Z6
 	VSUBPS       Z10, Z7, Z7
 	VSUBPS       Z11, Z8, Z8
-	VMOVUPS      Z12, (R9)(DX*1)
+	VMOVUPS      Z15, (R9)(DX*1)
 	VMOVUPS      Z18, (SI)(DX*1)
 	VMOVUPS      Z6, (BX)(DX*1)
-	VMOVUPS      Z13, 64(R9)(DX*1)
-	VMOVUPS      Z19, 64(SI)(DX*1)
+	VMOVUPS      Z16, 64(R9)(DX*1)
+	VMOVUPS      Z12, 64(SI)(DX*1)
 	VMOVUPS      Z7, 64(BX)(DX*1)
-	VMOVUPS      Z14, 128(R9)(DX*1)
-	VMOVUPS      Z20, 128(SI)(DX*1)
+	VMOVUPS      Z17, 128(R9)(DX*1)
+	VMOVUPS      Z13, 128(SI)(DX*1)
 	VMOVUPS      Z8, 128(BX)(DX*1)
 	ADDQ         $0x000000c0, DX
 	SUBQ         $0x30, CX
@@ -13920,21 +14910,29 @@ loop:
 	VMULPS       Z9, Z1, Z9
 	VMULPS       Z8, Z2, Z8
 	VADDPS       Z8, Z9, Z8
-	VADDPS       Z3, Z8, Z9
+	VMOVUPS      Z8, Z9
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z9, Z9
+	VCMPPS       $0x11, Z3, Z9, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z9
+	VBLENDMPS    Z9, Z8, K1, Z9
 	VMOVUPS      (SI)(DX*1), Z10
+	VADDPS       Z4, Z10, Z11
+	VADDPS       Z4, Z8, Z8
+	VDIVPS       Z8, Z11, Z8
+	VSQRTPS      Z8, Z8
+	VMULPS       Z8, Z7, Z7
+	VMULPS       Z7, Z7, Z8
 	VMULPS       Z10, Z1, Z10
-	VMULPS       Z7, Z2, Z11
-	VADDPS       Z11, Z10, Z10
-	VMULPS       Z10, Z10, Z11
-	VSUBPS       Z11, Z9, Z9
-	VBROADCASTSS constants_avx512<>+1728(SB), Z11
-	VMAXPS       Z9, Z11, Z9
-	VSQRTPS      Z9, Z9
-	VADDPS       Z4, Z9, Z9
-	VDIVPS       Z9, Z7, Z7
+	VMULPS       Z8, Z2, Z8
+	VADDPS       Z8, Z10, Z8
+	VMOVUPS      Z8, Z10
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z10, Z10
+	VCMPPS       $0x11, Z3, Z10, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z10
+	VBLENDMPS    Z10, Z8, K1, Z10
 	VMULPS       Z7, Z5, Z7
 	VSUBPS       Z7, Z6, Z6
-	VMOVUPS      Z8, (R9)(DX*1)
+	VMOVUPS      Z9, (R9)(DX*1)
 	VMOVUPS      Z10, (SI)(DX*1)
 	VMOVUPS      Z6, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
@@ -13961,444 +14959,32 @@ rest:
 	VMULPS       Z8, Z1, Z8
 	VMULPS       Z7, Z2, Z7
 	VADDPS       Z7, Z8, Z7
-	VADDPS       Z3, Z7, Z3
-	VMOVUPS.Z    (SI)(DX*1), K1, Z8
-	VMULPS       Z8, Z1, Z1
-	VMULPS       Z0, Z2, Z2
+	VMOVUPS      Z7, Z8
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z8, Z8
+	VCMPPS       $0x11, Z3, Z8, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z8
+	VBLENDMPS    Z8, Z7, K2, Z8
+	VMOVUPS.Z    (SI)(DX*1), K1, Z9
+	VADDPS       Z4, Z9, Z10
+	VADDPS       Z4, Z7, Z4
+	VDIVPS       Z4, Z10, Z4
+	VSQRTPS      Z4, Z4
+	VMULPS       Z4, Z0, Z0
+	VMULPS       Z0, Z0, Z4
+	VMULPS       Z9, Z1, Z1
+	VMULPS       Z4, Z2, Z2
 	VADDPS       Z2, Z1, Z1
-	VMULPS       Z1, Z1, Z2
-	VSUBPS       Z2, Z3, Z2
-	VBROADCASTSS constants_avx512<>+1728(SB), Z3
-	VMAXPS       Z2, Z3, Z2
-	VSQRTPS      Z2, Z2
-	VADDPS       Z4, Z2, Z2
-	VDIVPS       Z2, Z0, Z0
+	VMOVUPS      Z1, Z2
+	VPANDD.BCST  constants_avx512<>+1984(SB), Z2, Z2
+	VCMPPS       $0x11, Z3, Z2, K2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VBLENDMPS    Z2, Z1, K2, Z2
 	VMULPS       Z0, Z5, Z0
 	VSUBPS       Z0, Z6, Z0
-	VMOVUPS      Z7, K1, (R9)(DX*1)
-	VMOVUPS      Z1, K1, (SI)(DX*1)
-	VMOVUPS      Z0, K1, (BX)(DX*1)
-	ADDQ         $0x00000040, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecRMSPropCM_avx512(p *vector)
-// Requires: AVX, AVX512F, MMX+
-TEXT ·vecRMSPropCM_avx512(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         40(AX), BX
-	MOVQ         56(AX), SI
-	MOVQ         32(AX), DI
-	MOVQ         8(AX), R8
-	MOVQ         16(AX), R9
-	MOVQ         24(AX), R10
-	VBROADCASTSS 96(AX), Z0
-	VBROADCASTSS 104(AX), Z1
-	VBROADCASTSS 112(AX), Z2
-	VBROADCASTSS 128(AX), Z3
-	VBROADCASTSS 120(AX), Z4
-	VBROADCASTSS 136(AX), Z5
-	VBROADCASTSS 88(AX), Z6
-	SUBQ         $0x30, CX
-	JLT          few
-
-abreast:
-	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2112(R8)(DX*1)
-	PREFETCHT0   2176(R8)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2112(R9)(DX*1)
-	PREFETCHT0   2176(R9)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2112(R10)(DX*1)
-	PREFETCHT0   2176(R10)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2112(DI)(DX*1)
-	PREFETCHT0   2176(DI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2112(BX)(DX*1)
-	PREFETCHT0   2176(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	PREFETCHT0   2112(SI)(DX*1)
-	PREFETCHT0   2176(SI)(DX*1)
-	VMOVUPS      (R8)(DX*1), Z7
-	VMOVUPS      64(R8)(DX*1), Z8
-	VMOVUPS      128(R8)(DX*1), Z9
-	VMOVUPS      (R9)(DX*1), Z10
-	VMOVUPS      64(R9)(DX*1), Z11
-	VMOVUPS      128(R9)(DX*1), Z12
-	VMULPS       Z7, Z0, Z13
-	VMULPS       Z8, Z0, Z14
-	VMULPS       Z9, Z0, Z15
-	VADDPS       Z13, Z10, Z10
-	VADDPS       Z14, Z11, Z11
-	VADDPS       Z15, Z12, Z12
-	VMULPS       Z10, Z10, Z13
-	VMULPS       Z11, Z11, Z14
-	VMULPS       Z12, Z12, Z15
-	VMOVUPS      (R10)(DX*1), Z16
-	VMOVUPS      64(R10)(DX*1), Z17
-	VMOVUPS      128(R10)(DX*1), Z18
-	VMULPS       Z16, Z1, Z16
-	VMULPS       Z17, Z1, Z17
-	VMULPS       Z18, Z1, Z18
-	VMULPS       Z13, Z2, Z13
-	VMULPS       Z14, Z2, Z14
-	VMULPS       Z15, Z2, Z15
-	VADDPS       Z13, Z16, Z13
-	VADDPS       Z14, Z17, Z14
-	VADDPS       Z15, Z18, Z15
-	VADDPS       Z3, Z13, Z16
-	VADDPS       Z3, Z14, Z17
-	VADDPS       Z3, Z15, Z18
-	VMOVUPS      (DI)(DX*1), Z19
-	VMOVUPS      64(DI)(DX*1), Z20
-	VMOVUPS      128(DI)(DX*1), Z21
-	VMULPS       Z19, Z1, Z19
-	VMULPS       Z20, Z1, Z20
-	VMULPS       Z21, Z1, Z21
-	VMULPS       Z10, Z2, Z22
-	VMULPS       Z11, Z2, Z23
-	VMULPS       Z12, Z2, Z24
-	VADDPS       Z22, Z19, Z19
-	VADDPS       Z23, Z20, Z20
-	VADDPS       Z24, Z21, Z21
-	VMULPS       Z19, Z19, Z22
-	VMULPS       Z20, Z20, Z23
-	VMULPS       Z21, Z21, Z24
-	VSUBPS       Z22, Z16, Z16
-	VSUBPS       Z23, Z17, Z17
-	VSUBPS       Z24, Z18, Z18
-	VBROADCASTSS constants_avx512<>+1728(SB), Z22
-	VMAXPS       Z16, Z22, Z16
-	VBROADCASTSS constants_avx512<>+1728(SB), Z22
-	VMAXPS       Z17, Z22, Z17
-	VBROADCASTSS constants_avx512<>+1728(SB), Z22
-	VMAXPS       Z18, Z22, Z18
-	VSQRTPS      Z16, Z16
-	VSQRTPS      Z17, Z17
-	VSQRTPS      Z18, Z18
-	VADDPS       Z4, Z16, Z16
-	VADDPS       Z4, Z17, Z17
-	VADDPS       Z4, Z18, Z18
-	VDIVPS       Z16, Z10, Z10
-	VDIVPS       Z17, Z11, Z11
-	VDIVPS       Z18, Z12, Z12
-	VMOVUPS      (BX)(DX*1), Z16
-	VMOVUPS      64(BX)(DX*1), Z17
-	VMOVUPS      128(BX)(DX*1), Z18
-	VMULPS       Z16, Z5, Z16
-	VMULPS       Z17, Z5, Z17
-	VMULPS       Z18, Z5, Z18
-	VADDPS       Z10, Z16, Z10
-	VADDPS       Z11, Z17, Z11
-	VADDPS       Z12, Z18, Z12
-	VMULPS       Z10, Z6, Z16
-	VMULPS       Z11, Z6, Z17
-	VMULPS       Z12, Z6, Z18
-	VSUBPS       Z16, Z7, Z7
-	VSUBPS       Z17, Z8, Z8
-	VSUBPS       Z18, Z9, Z9
-	VMOVUPS      Z13, (R10)(DX*1)
-	VMOVUPS      Z19, (DI)(DX*1)
-	VMOVUPS      Z10, (BX)(DX*1)
-	VMOVUPS      Z7, (SI)(DX*1)
-	VMOVUPS      Z14, 64(R10)(DX*1)
-	VMOVUPS      Z20, 64(DI)(DX*1)
-	VMOVUPS      Z11, 64(BX)(DX*1)
-	VMOVUPS      Z8, 64(SI)(DX*1)
-	VMOVUPS      Z15, 128(R10)(DX*1)
-	VMOVUPS      Z21, 128(DI)(DX*1)
-	VMOVUPS      Z12, 128(BX)(DX*1)
-	VMOVUPS      Z9, 128(SI)(DX*1)
-	ADDQ         $0x000000c0, DX
-	SUBQ         $0x30, CX
-	JGE          abreast
-
-few:
-	ADDQ $0x30, CX
-	SUBQ $0x10, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS      (R8)(DX*1), Z7
-	VMOVUPS      (R9)(DX*1), Z8
-	VMULPS       Z7, Z0, Z9
-	VADDPS       Z9, Z8, Z8
-	VMULPS       Z8, Z8, Z9
-	VMOVUPS      (R10)(DX*1), Z10
-	VMULPS       Z10, Z1, Z10
-	VMULPS       Z9, Z2, Z9
-	VADDPS       Z9, Z10, Z9
-	VADDPS       Z3, Z9, Z10
-	VMOVUPS      (DI)(DX*1), Z11
-	VMULPS       Z11, Z1, Z11
-	VMULPS       Z8, Z2, Z12
-	VADDPS       Z12, Z11, Z11
-	VMULPS       Z11, Z11, Z12
-	VSUBPS       Z12, Z10, Z10
-	VBROADCASTSS constants_avx512<>+1728(SB), Z12
-	VMAXPS       Z10, Z12, Z10
-	VSQRTPS      Z10, Z10
-	VADDPS       Z4, Z10, Z10
-	VDIVPS       Z10, Z8, Z8
-	VMOVUPS      (BX)(DX*1), Z10
-	VMULPS       Z10, Z5, Z10
-	VADDPS       Z8, Z10, Z8
-	VMULPS       Z8, Z6, Z10
-	VSUBPS       Z10, Z7, Z7
-	VMOVUPS      Z9, (R10)(DX*1)
-	VMOVUPS      Z11, (DI)(DX*1)
-	VMOVUPS      Z8, (BX)(DX*1)
-	VMOVUPS      Z7, (SI)(DX*1)
-	ADDQ         $0x00000040, DX
-	SUBQ         $0x10, CX
-	JGE          loop
-
-rest:
-	ADDQ         $0x10, CX
-	JEQ          done
-	MOVQ         80(AX), AX
-	MOVQ         (AX)(CX*8), CX
-	KMOVW        (CX), K1
-	PREFETCHT0   2048(R8)(DX*1)
-	PREFETCHT0   2048(R9)(DX*1)
-	PREFETCHT0   2048(R10)(DX*1)
-	PREFETCHT0   2048(DI)(DX*1)
-	PREFETCHT0   2048(BX)(DX*1)
-	PREFETCHT0   2048(SI)(DX*1)
-	VMOVUPS.Z    (R8)(DX*1), K1, Z7
-	VMOVUPS.Z    (R9)(DX*1), K1, Z8
-	VMULPS       Z7, Z0, Z0
-	VADDPS       Z0, Z8, Z0
-	VMULPS       Z0, Z0, Z8
-	VMOVUPS.Z    (R10)(DX*1), K1, Z9
-	VMULPS       Z9, Z1, Z9
-	VMULPS       Z8, Z2, Z8
-	VADDPS       Z8, Z9, Z8
-	VADDPS       Z3, Z8, Z3
-	VMOVUPS.Z    (DI)(DX*1), K1, Z9
-	VMULPS       Z9, Z1, Z1
-	VMULPS       Z0, Z2, Z2
-	VADDPS       Z2, Z1, Z1
-	VMULPS       Z1, Z1, Z2
-	VSUBPS       Z2, Z3, Z2
-	VBROADCASTSS constants_avx512<>+1728(SB), Z3
-	VMAXPS       Z2, Z3, Z2
-	VSQRTPS      Z2, Z2
-	VADDPS       Z4, Z2, Z2
-	VDIVPS       Z2, Z0, Z0
-	VMOVUPS.Z    (BX)(DX*1), K1, Z2
-	VMULPS       Z2, Z5, Z2
-	VADDPS       Z0, Z2, Z0
-	VMULPS       Z0, Z6, Z2
-	VSUBPS       Z2, Z7, Z2
-	VMOVUPS      Z8, K1, (R10)(DX*1)
-	VMOVUPS      Z1, K1, (DI)(DX*1)
-	VMOVUPS      Z0, K1, (BX)(DX*1)
+	VMOVUPS      Z8, K1, (R9)(DX*1)
 	VMOVUPS      Z2, K1, (SI)(DX*1)
+	VMOVUPS      Z0, K1, (BX)(DX*1)
 	ADDQ         $0x00000040, DX
-
-done:
-	VZEROUPPER
-	RET
-
-// func vecAdadelta_avx512(p *vector)
-// Requires: AVX, AVX512F, MMX+
-TEXT ·vecAdadelta_avx512(SB), $0-8
-	MOVQ         p+0(FP), AX
-	MOVQ         (AX), CX
-	XORQ         DX, DX
-	MOVQ         56(AX), BX
-	MOVQ         32(AX), SI
-	MOVQ         8(AX), DI
-	MOVQ         16(AX), R8
-	MOVQ         24(AX), R9
-	VBROADCASTSS 96(AX), Z0
-	VBROADCASTSS 104(AX), Z1
-	VBROADCASTSS 112(AX), Z2
-	VBROADCASTSS 120(AX), Z3
-	VBROADCASTSS 88(AX), Z4
-	SUBQ         $0x30, CX
-	JLT          few
-
-abreast:
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2112(DI)(DX*1)
-	PREFETCHT0 2176(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2112(R8)(DX*1)
-	PREFETCHT0 2176(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2112(R9)(DX*1)
-	PREFETCHT0 2176(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2112(SI)(DX*1)
-	PREFETCHT0 2176(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	PREFETCHT0 2112(BX)(DX*1)
-	PREFETCHT0 2176(BX)(DX*1)
-	VMOVUPS    (DI)(DX*1), Z5
-	VMOVUPS    64(DI)(DX*1), Z6
-	VMOVUPS    128(DI)(DX*1), Z7
-	VMOVUPS    (R8)(DX*1), Z8
-	VMOVUPS    64(R8)(DX*1), Z9
-	VMOVUPS    128(R8)(DX*1), Z10
-	VMULPS     Z5, Z0, Z11
-	VMULPS     Z6, Z0, Z12
-	VMULPS     Z7, Z0, Z13
-	VADDPS     Z11, Z8, Z8
-	VADDPS     Z12, Z9, Z9
-	VADDPS     Z13, Z10, Z10
-	VMULPS     Z8, Z8, Z11
-	VMULPS     Z9, Z9, Z12
-	VMULPS     Z10, Z10, Z13
-	VMOVUPS    (R9)(DX*1), Z14
-	VMOVUPS    64(R9)(DX*1), Z15
-	VMOVUPS    128(R9)(DX*1), Z16
-	VMULPS     Z14, Z1, Z14
-	VMULPS     Z15, Z1, Z15
-	VMULPS     Z16, Z1, Z16
-	VMULPS     Z11, Z2, Z11
-	VMULPS     Z12, Z2, Z12
-	VMULPS     Z13, Z2, Z13
-	VADDPS     Z11, Z14, Z11
-	VADDPS     Z12, Z15, Z12
-	VADDPS     Z13, Z16, Z13
-	VMOVUPS    (SI)(DX*1), Z14
-	VMOVUPS    64(SI)(DX*1), Z15
-	VMOVUPS    128(SI)(DX*1), Z16
-	VADDPS     Z3, Z14, Z17
-	VADDPS     Z3, Z15, Z18
-	VADDPS     Z3, Z16, Z19
-	VADDPS     Z3, Z11, Z20
-	VADDPS     Z3, Z12, Z21
-	VADDPS     Z3, Z13, Z22
-	VDIVPS     Z20, Z17, Z17
-	VDIVPS     Z21, Z18, Z18
-	VDIVPS     Z22, Z19, Z19
-	VSQRTPS    Z17, Z17
-	VSQRTPS    Z18, Z18
-	VSQRTPS    Z19, Z19
-	VMULPS     Z17, Z8, Z8
-	VMULPS     Z18, Z9, Z9
-	VMULPS     Z19, Z10, Z10
-	VMULPS     Z8, Z8, Z17
-	VMULPS     Z9, Z9, Z18
-	VMULPS     Z10, Z10, Z19
-	VMULPS     Z14, Z1, Z14
-	VMULPS     Z15, Z1, Z15
-	VMULPS     Z16, Z1, Z16
-	VMULPS     Z17, Z2, Z17
-	VMULPS     Z18, Z2, Z18
-	VMULPS     Z19, Z2, Z19
-	VADDPS     Z17, Z14, Z14
-	VADDPS     Z18, Z15, Z15
-	VADDPS     Z19, Z16, Z16
-	VMULPS     Z8, Z4, Z8
-	VMULPS     Z9, Z4, Z9
-	VMULPS     Z10, Z4, Z10
-	VSUBPS     Z8, Z5, Z5
-	VSUBPS     Z9, Z6, Z6
-	VSUBPS     Z10, Z7, Z7
-	VMOVUPS    Z11, (R9)(DX*1)
-	VMOVUPS    Z14, (SI)(DX*1)
-	VMOVUPS    Z5, (BX)(DX*1)
-	VMOVUPS    Z12, 64(R9)(DX*1)
-	VMOVUPS    Z15, 64(SI)(DX*1)
-	VMOVUPS    Z6, 64(BX)(DX*1)
-	VMOVUPS    Z13, 128(R9)(DX*1)
-	VMOVUPS    Z16, 128(SI)(DX*1)
-	VMOVUPS    Z7, 128(BX)(DX*1)
-	ADDQ       $0x000000c0, DX
-	SUBQ       $0x30, CX
-	JGE        abreast
-
-few:
-	ADDQ $0x30, CX
-	SUBQ $0x10, CX
-	JLT  rest
-
-loop:
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	VMOVUPS    (DI)(DX*1), Z5
-	VMOVUPS    (R8)(DX*1), Z6
-	VMULPS     Z5, Z0, Z7
-	VADDPS     Z7, Z6, Z6
-	VMULPS     Z6, Z6, Z7
-	VMOVUPS    (R9)(DX*1), Z8
-	VMULPS     Z8, Z1, Z8
-	VMULPS     Z7, Z2, Z7
-	VADDPS     Z7, Z8, Z7
-	VMOVUPS    (SI)(DX*1), Z8
-	VADDPS     Z3, Z8, Z9
-	VADDPS     Z3, Z7, Z10
-	VDIVPS     Z10, Z9, Z9
-	VSQRTPS    Z9, Z9
-	VMULPS     Z9, Z6, Z6
-	VMULPS     Z6, Z6, Z9
-	VMULPS     Z8, Z1, Z8
-	VMULPS     Z9, Z2, Z9
-	VADDPS     Z9, Z8, Z8
-	VMULPS     Z6, Z4, Z6
-	VSUBPS     Z6, Z5, Z5
-	VMOVUPS    Z7, (R9)(DX*1)
-	VMOVUPS    Z8, (SI)(DX*1)
-	VMOVUPS    Z5, (BX)(DX*1)
-	ADDQ       $0x00000040, DX
-	SUBQ       $0x10, CX
-	JGE        loop
-
-rest:
-	ADDQ       $0x10, CX
-	JEQ        done
-	MOVQ       80(AX), AX
-	MOVQ       (AX)(CX*8), CX
-	KMOVW      (CX), K1
-	PREFETCHT0 2048(DI)(DX*1)
-	PREFETCHT0 2048(R8)(DX*1)
-	PREFETCHT0 2048(R9)(DX*1)
-	PREFETCHT0 2048(SI)(DX*1)
-	PREFETCHT0 2048(BX)(DX*1)
-	VMOVUPS.Z  (DI)(DX*1), K1, Z5
-	VMOVUPS.Z  (R8)(DX*1), K1, Z6
-	VMULPS     Z5, Z0, Z0
-	VADDPS     Z0, Z6, Z0
-	VMULPS     Z0, Z0, Z6
-	VMOVUPS.Z  (R9)(DX*1), K1, Z7
-	VMULPS     Z7, Z1, Z7
-	VMULPS     Z6, Z2, Z6
-	VADDPS     Z6, Z7, Z6
-	VMOVUPS.Z  (SI)(DX*1), K1, Z7
-	VADDPS     Z3, Z7, Z8
-	VADDPS     Z3, Z6, Z3
-	VDIVPS     Z3, Z8, Z3
-	VSQRTPS    Z3, Z3
-	VMULPS     Z3, Z0, Z0
-	VMULPS     Z0, Z0, Z3
-	VMULPS     Z7, Z1, Z1
-	VMULPS     Z3, Z2, Z2
-	VADDPS     Z2, Z1, Z1
-	VMULPS     Z0, Z4, Z0
-	VSUBPS     Z0, Z5, Z0
-	VMOVUPS    Z6, K1, (R9)(DX*1)
-	VMOVUPS    Z1, K1, (SI)(DX*1)
-	VMOVUPS    Z0, K1, (BX)(DX*1)
-	ADDQ       $0x00000040, DX
 
 done:
 	VZEROUPPER

@@ -278,6 +278,9 @@ func vecNesterov_neon(p *vector)
 func vecAdam_neon(p *vector)
 
 //go:noescape
+func vecFlush_neon(p *vector)
+
+//go:noescape
 func vecKeep_neon(p *vector)
 
 //go:noescape
@@ -545,6 +548,7 @@ func vectors_neon() vectors {
 		opMomentum:        vecMomentum_neon,
 		opNesterov:        vecNesterov_neon,
 		opAdam:            vecAdam_neon,
+		opFlush:           vecFlush_neon,
 		opKeep:            vecKeep_neon,
 		opUniform:         vecUniform_neon,
 		opMaxPool:         vecMaxPool_neon,

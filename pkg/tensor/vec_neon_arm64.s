@@ -2392,7 +2392,7 @@ TEXT ·vecQuantize_neon(SB), NOSPLIT, $0-8
 	FMOVS 88(R0), F0
 	VDUP V0.S[0], V0.S4
 	MOVD 56(R0), R6
-	ADD $160, R0, R7
+	ADD $168, R0, R7
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R7), F1
@@ -6767,7 +6767,7 @@ TEXT ·vecSum_neon(SB), NOSPLIT, $0-8
 	MOVD $constants_vec<>(SB), R3
 	MOVD $0, R2
 	MOVD 8(R0), R4
-	ADD $160, R0, R5
+	ADD $168, R0, R5
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R5), F0
@@ -6835,7 +6835,7 @@ TEXT ·vecDot_neon(SB), NOSPLIT, $0-8
 	MOVD $0, R2
 	MOVD 8(R0), R4
 	MOVD 16(R0), R5
-	ADD $160, R0, R6
+	ADD $168, R0, R6
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R6), F0
@@ -6911,7 +6911,7 @@ TEXT ·vecMax_neon(SB), NOSPLIT, $0-8
 	MOVD $constants_vec<>(SB), R3
 	MOVD $0, R2
 	MOVD 8(R0), R4
-	ADD $160, R0, R5
+	ADD $168, R0, R5
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R5), F0
@@ -6984,7 +6984,7 @@ TEXT ·vecMaxAbs_neon(SB), NOSPLIT, $0-8
 	MOVD $constants_vec<>(SB), R3
 	MOVD $0, R2
 	MOVD 8(R0), R4
-	ADD $160, R0, R5
+	ADD $168, R0, R5
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R5), F0
@@ -7063,7 +7063,7 @@ TEXT ·vecExpSum_neon(SB), NOSPLIT, $0-8
 	FMOVS 88(R0), F0
 	VDUP V0.S[0], V0.S4
 	MOVD 56(R0), R5
-	ADD $160, R0, R6
+	ADD $168, R0, R6
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R6), F1
@@ -7364,7 +7364,7 @@ TEXT ·vecRowsMax_neon(SB), NOSPLIT, $0-8
 	MOVD $constants_vec<>(SB), R3
 	MOVD $0, R2
 	MOVD 8(R0), R4
-	ADD $160, R0, R5
+	ADD $168, R0, R5
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R5), F0
@@ -7440,7 +7440,7 @@ TEXT ·vecRowsExpSum_neon(SB), NOSPLIT, $0-8
 	FMOVS 88(R0), F0
 	VDUP V0.S[0], V0.S4
 	MOVD 56(R0), R5
-	ADD $160, R0, R6
+	ADD $168, R0, R6
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R6), F1
@@ -7806,7 +7806,7 @@ TEXT ·vecRowsDot_neon(SB), NOSPLIT, $0-8
 	MOVD $0, R2
 	MOVD 8(R0), R4
 	MOVD 16(R0), R5
-	ADD $160, R0, R6
+	ADD $168, R0, R6
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R6), F0
@@ -8232,7 +8232,7 @@ TEXT ·vecSquares_neon(SB), NOSPLIT, $0-8
 	MOVD 8(R0), R4
 	FMOVS 88(R0), F0
 	VDUP V0.S[0], V0.S4
-	ADD $160, R0, R5
+	ADD $168, R0, R5
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R5), F1
@@ -10418,7 +10418,7 @@ TEXT ·vecPlaneSums_neon(SB), NOSPLIT, $0-8
 	MOVD 16(R0), R5
 	FMOVS 88(R0), F0
 	VDUP V0.S[0], V0.S4
-	ADD $160, R0, R6
+	ADD $168, R0, R6
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R6), F1
@@ -10835,7 +10835,7 @@ TEXT ·vecPlaneSumsReLU_neon(SB), NOSPLIT, $0-8
 	FMOVS 104(R0), F2
 	VDUP V2.S[0], V2.S4
 	MOVD 8(R0), R5
-	ADD $160, R0, R6
+	ADD $168, R0, R6
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R6), F3
@@ -11344,7 +11344,7 @@ TEXT ·vecPlaneSumsReLU6_neon(SB), NOSPLIT, $0-8
 	FMOVS 104(R0), F2
 	VDUP V2.S[0], V2.S4
 	MOVD 8(R0), R5
-	ADD $160, R0, R6
+	ADD $168, R0, R6
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R6), F3
@@ -11851,7 +11851,7 @@ TEXT ·vecCentre_neon(SB), NOSPLIT, $0-8
 	FMOVS 88(R0), F0
 	VDUP V0.S[0], V0.S4
 	MOVD 56(R0), R5
-	ADD $160, R0, R6
+	ADD $168, R0, R6
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R6), F1
@@ -12041,7 +12041,7 @@ TEXT ·vecNormSums_neon(SB), NOSPLIT, $0-8
 	MOVD 8(R0), R4
 	MOVD 16(R0), R5
 	MOVD 24(R0), R6
-	ADD $160, R0, R7
+	ADD $168, R0, R7
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R7), F0
@@ -12786,56 +12786,72 @@ TEXT ·vecMomentum_neon(SB), NOSPLIT, $0-8
 	FMOVS 104(R0), F2
 	VDUP V2.S[0], V2.S4
 	MOVD 24(R0), R6
+	FMOVS 160(R0), F3
+	VDUP V3.S[0], V3.S4
 	MOVD 64(R0), R7
 	MOVD 56(R0), R8
 	SUBS $16, R1
 	BLT few
 
 abreast:
-	FMOVQ 0(R4), F3
-	FMOVQ 16(R4), F4
-	FMOVQ 32(R4), F5
-	FMOVQ 48(R4), F6
-	FMOVQ 0(R5), F7
-	FMOVQ 16(R5), F8
-	FMOVQ 32(R5), F9
-	FMOVQ 48(R5), F10
-	WORD $0x6e23dc2b // fmul v11.4s, v1.4s, v3.4s
+	FMOVQ 0(R4), F4
+	FMOVQ 16(R4), F5
+	FMOVQ 32(R4), F6
+	FMOVQ 48(R4), F7
+	FMOVQ 0(R5), F8
+	FMOVQ 16(R5), F9
+	FMOVQ 32(R5), F10
+	FMOVQ 48(R5), F11
 	WORD $0x6e24dc2c // fmul v12.4s, v1.4s, v4.4s
 	WORD $0x6e25dc2d // fmul v13.4s, v1.4s, v5.4s
 	WORD $0x6e26dc2e // fmul v14.4s, v1.4s, v6.4s
-	WORD $0x4e2bd4eb // fadd v11.4s, v7.4s, v11.4s
+	WORD $0x6e27dc2f // fmul v15.4s, v1.4s, v7.4s
 	WORD $0x4e2cd50c // fadd v12.4s, v8.4s, v12.4s
 	WORD $0x4e2dd52d // fadd v13.4s, v9.4s, v13.4s
 	WORD $0x4e2ed54e // fadd v14.4s, v10.4s, v14.4s
-	FMOVQ 0(R6), F10
-	FMOVQ 16(R6), F9
-	FMOVQ 32(R6), F8
-	FMOVQ 48(R6), F7
+	WORD $0x4e2fd56f // fadd v15.4s, v11.4s, v15.4s
+	FMOVQ 0(R6), F11
+	FMOVQ 16(R6), F10
+	FMOVQ 32(R6), F9
+	FMOVQ 48(R6), F8
+	WORD $0x6e2bdc4b // fmul v11.4s, v2.4s, v11.4s
 	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
 	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
 	WORD $0x6e28dc48 // fmul v8.4s, v2.4s, v8.4s
-	WORD $0x6e27dc47 // fmul v7.4s, v2.4s, v7.4s
-	WORD $0x4e2bd54b // fadd v11.4s, v10.4s, v11.4s
-	WORD $0x4e2cd52c // fadd v12.4s, v9.4s, v12.4s
-	WORD $0x4e2dd50d // fadd v13.4s, v8.4s, v13.4s
-	WORD $0x4e2ed4ee // fadd v14.4s, v7.4s, v14.4s
-	WORD $0x6e2bdc07 // fmul v7.4s, v0.4s, v11.4s
-	WORD $0x6e2cdc08 // fmul v8.4s, v0.4s, v12.4s
-	WORD $0x6e2ddc09 // fmul v9.4s, v0.4s, v13.4s
-	WORD $0x6e2edc0a // fmul v10.4s, v0.4s, v14.4s
-	WORD $0x4ea7d467 // fsub v7.4s, v3.4s, v7.4s
-	WORD $0x4ea8d488 // fsub v8.4s, v4.4s, v8.4s
-	WORD $0x4ea9d4a9 // fsub v9.4s, v5.4s, v9.4s
-	WORD $0x4eaad4ca // fsub v10.4s, v6.4s, v10.4s
-	FMOVQ F11, 0(R7)
-	FMOVQ F7, 0(R8)
-	FMOVQ F12, 16(R7)
-	FMOVQ F8, 16(R8)
-	FMOVQ F13, 32(R7)
-	FMOVQ F9, 32(R8)
-	FMOVQ F14, 48(R7)
-	FMOVQ F10, 48(R8)
+	WORD $0x4e2cd56c // fadd v12.4s, v11.4s, v12.4s
+	WORD $0x4e2dd54d // fadd v13.4s, v10.4s, v13.4s
+	WORD $0x4e2ed52e // fadd v14.4s, v9.4s, v14.4s
+	WORD $0x4e2fd50f // fadd v15.4s, v8.4s, v15.4s
+	FMOVQ 496(R3), F8
+	VAND V8.B16, V12.B16, V9.B16
+	VAND V8.B16, V13.B16, V10.B16
+	VAND V8.B16, V14.B16, V11.B16
+	VAND V8.B16, V15.B16, V16.B16
+	WORD $0x6ea9e469 // fcmgt v9.4s, v3.4s, v9.4s
+	WORD $0x6eaae46a // fcmgt v10.4s, v3.4s, v10.4s
+	WORD $0x6eabe46b // fcmgt v11.4s, v3.4s, v11.4s
+	WORD $0x6eb0e470 // fcmgt v16.4s, v3.4s, v16.4s
+	FMOVQ 432(R3), F8
+	VBSL V12.B16, V8.B16, V9.B16
+	VBSL V13.B16, V8.B16, V10.B16
+	VBSL V14.B16, V8.B16, V11.B16
+	VBSL V15.B16, V8.B16, V16.B16
+	WORD $0x6e2cdc0c // fmul v12.4s, v0.4s, v12.4s
+	WORD $0x6e2ddc0d // fmul v13.4s, v0.4s, v13.4s
+	WORD $0x6e2edc0e // fmul v14.4s, v0.4s, v14.4s
+	WORD $0x6e2fdc0f // fmul v15.4s, v0.4s, v15.4s
+	WORD $0x4eacd48c // fsub v12.4s, v4.4s, v12.4s
+	WORD $0x4eadd4ad // fsub v13.4s, v5.4s, v13.4s
+	WORD $0x4eaed4ce // fsub v14.4s, v6.4s, v14.4s
+	WORD $0x4eafd4ef // fsub v15.4s, v7.4s, v15.4s
+	FMOVQ F9, 0(R7)
+	FMOVQ F12, 0(R8)
+	FMOVQ F10, 16(R7)
+	FMOVQ F13, 16(R8)
+	FMOVQ F11, 32(R7)
+	FMOVQ F14, 32(R8)
+	FMOVQ F16, 48(R7)
+	FMOVQ F15, 48(R8)
 	ADD $64, R4
 	ADD $64, R5
 	ADD $64, R6
@@ -12851,16 +12867,21 @@ few:
 	BLT rest
 
 four:
-	FMOVQ 0(R4), F10
-	FMOVQ 0(R5), F14
-	WORD $0x6e2adc29 // fmul v9.4s, v1.4s, v10.4s
-	WORD $0x4e29d5c9 // fadd v9.4s, v14.4s, v9.4s
-	FMOVQ 0(R6), F14
-	WORD $0x6e2edc4e // fmul v14.4s, v2.4s, v14.4s
-	WORD $0x4e29d5c9 // fadd v9.4s, v14.4s, v9.4s
-	WORD $0x6e29dc0e // fmul v14.4s, v0.4s, v9.4s
-	WORD $0x4eaed54e // fsub v14.4s, v10.4s, v14.4s
-	FMOVQ F9, 0(R7)
+	FMOVQ 0(R4), F15
+	FMOVQ 0(R5), F16
+	WORD $0x6e2fdc2e // fmul v14.4s, v1.4s, v15.4s
+	WORD $0x4e2ed60e // fadd v14.4s, v16.4s, v14.4s
+	FMOVQ 0(R6), F16
+	WORD $0x6e30dc50 // fmul v16.4s, v2.4s, v16.4s
+	WORD $0x4e2ed60e // fadd v14.4s, v16.4s, v14.4s
+	FMOVQ 496(R3), F16
+	VAND V16.B16, V14.B16, V11.B16
+	WORD $0x6eabe46b // fcmgt v11.4s, v3.4s, v11.4s
+	FMOVQ 432(R3), F16
+	VBSL V14.B16, V16.B16, V11.B16
+	WORD $0x6e2edc0e // fmul v14.4s, v0.4s, v14.4s
+	WORD $0x4eaed5ee // fsub v14.4s, v15.4s, v14.4s
+	FMOVQ F11, 0(R7)
 	FMOVQ F14, 0(R8)
 	ADD $16, R4
 	ADD $16, R5
@@ -12877,16 +12898,21 @@ rest:
 
 one:
 	FMOVS 0(R4), F14
-	FMOVS 0(R5), F9
-	WORD $0x6e2edc2a // fmul v10.4s, v1.4s, v14.4s
-	WORD $0x4e2ad52a // fadd v10.4s, v9.4s, v10.4s
-	FMOVS 0(R6), F9
-	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
-	WORD $0x4e2ad52a // fadd v10.4s, v9.4s, v10.4s
-	WORD $0x6e2adc09 // fmul v9.4s, v0.4s, v10.4s
-	WORD $0x4ea9d5c9 // fsub v9.4s, v14.4s, v9.4s
-	FMOVS F10, 0(R7)
-	FMOVS F9, 0(R8)
+	FMOVS 0(R5), F11
+	WORD $0x6e2edc2f // fmul v15.4s, v1.4s, v14.4s
+	WORD $0x4e2fd56f // fadd v15.4s, v11.4s, v15.4s
+	FMOVS 0(R6), F11
+	WORD $0x6e2bdc4b // fmul v11.4s, v2.4s, v11.4s
+	WORD $0x4e2fd56f // fadd v15.4s, v11.4s, v15.4s
+	FMOVQ 496(R3), F11
+	VAND V11.B16, V15.B16, V16.B16
+	WORD $0x6eb0e470 // fcmgt v16.4s, v3.4s, v16.4s
+	FMOVQ 432(R3), F11
+	VBSL V15.B16, V11.B16, V16.B16
+	WORD $0x6e2fdc0f // fmul v15.4s, v0.4s, v15.4s
+	WORD $0x4eafd5cf // fsub v15.4s, v14.4s, v15.4s
+	FMOVS F16, 0(R7)
+	FMOVS F15, 0(R8)
 	ADD $4, R4
 	ADD $4, R5
 	ADD $4, R6
@@ -12914,64 +12940,80 @@ TEXT ·vecNesterov_neon(SB), NOSPLIT, $0-8
 	FMOVS 104(R0), F2
 	VDUP V2.S[0], V2.S4
 	MOVD 24(R0), R6
+	FMOVS 160(R0), F3
+	VDUP V3.S[0], V3.S4
 	MOVD 64(R0), R7
 	MOVD 56(R0), R8
 	SUBS $16, R1
 	BLT few
 
 abreast:
-	FMOVQ 0(R4), F3
-	FMOVQ 16(R4), F4
-	FMOVQ 32(R4), F5
-	FMOVQ 48(R4), F6
-	FMOVQ 0(R5), F7
-	FMOVQ 16(R5), F8
-	FMOVQ 32(R5), F9
-	FMOVQ 48(R5), F10
-	WORD $0x6e23dc2b // fmul v11.4s, v1.4s, v3.4s
+	FMOVQ 0(R4), F4
+	FMOVQ 16(R4), F5
+	FMOVQ 32(R4), F6
+	FMOVQ 48(R4), F7
+	FMOVQ 0(R5), F8
+	FMOVQ 16(R5), F9
+	FMOVQ 32(R5), F10
+	FMOVQ 48(R5), F11
 	WORD $0x6e24dc2c // fmul v12.4s, v1.4s, v4.4s
 	WORD $0x6e25dc2d // fmul v13.4s, v1.4s, v5.4s
 	WORD $0x6e26dc2e // fmul v14.4s, v1.4s, v6.4s
-	WORD $0x4e2bd4eb // fadd v11.4s, v7.4s, v11.4s
+	WORD $0x6e27dc2f // fmul v15.4s, v1.4s, v7.4s
 	WORD $0x4e2cd50c // fadd v12.4s, v8.4s, v12.4s
 	WORD $0x4e2dd52d // fadd v13.4s, v9.4s, v13.4s
 	WORD $0x4e2ed54e // fadd v14.4s, v10.4s, v14.4s
-	FMOVQ 0(R6), F10
-	FMOVQ 16(R6), F9
-	FMOVQ 32(R6), F8
-	FMOVQ 48(R6), F7
+	WORD $0x4e2fd56f // fadd v15.4s, v11.4s, v15.4s
+	FMOVQ 0(R6), F11
+	FMOVQ 16(R6), F10
+	FMOVQ 32(R6), F9
+	FMOVQ 48(R6), F8
+	WORD $0x6e2bdc4b // fmul v11.4s, v2.4s, v11.4s
 	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
 	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
 	WORD $0x6e28dc48 // fmul v8.4s, v2.4s, v8.4s
-	WORD $0x6e27dc47 // fmul v7.4s, v2.4s, v7.4s
-	WORD $0x4e2bd54a // fadd v10.4s, v10.4s, v11.4s
-	WORD $0x4e2cd529 // fadd v9.4s, v9.4s, v12.4s
-	WORD $0x4e2dd508 // fadd v8.4s, v8.4s, v13.4s
-	WORD $0x4e2ed4e7 // fadd v7.4s, v7.4s, v14.4s
-	WORD $0x6e2adc4f // fmul v15.4s, v2.4s, v10.4s
-	WORD $0x6e29dc50 // fmul v16.4s, v2.4s, v9.4s
-	WORD $0x6e28dc51 // fmul v17.4s, v2.4s, v8.4s
-	WORD $0x6e27dc52 // fmul v18.4s, v2.4s, v7.4s
-	WORD $0x4e2fd56f // fadd v15.4s, v11.4s, v15.4s
-	WORD $0x4e30d590 // fadd v16.4s, v12.4s, v16.4s
-	WORD $0x4e31d5b1 // fadd v17.4s, v13.4s, v17.4s
-	WORD $0x4e32d5d2 // fadd v18.4s, v14.4s, v18.4s
-	WORD $0x6e2fdc0f // fmul v15.4s, v0.4s, v15.4s
-	WORD $0x6e30dc10 // fmul v16.4s, v0.4s, v16.4s
-	WORD $0x6e31dc11 // fmul v17.4s, v0.4s, v17.4s
-	WORD $0x6e32dc12 // fmul v18.4s, v0.4s, v18.4s
-	WORD $0x4eafd46f // fsub v15.4s, v3.4s, v15.4s
-	WORD $0x4eb0d490 // fsub v16.4s, v4.4s, v16.4s
-	WORD $0x4eb1d4b1 // fsub v17.4s, v5.4s, v17.4s
-	WORD $0x4eb2d4d2 // fsub v18.4s, v6.4s, v18.4s
-	FMOVQ F10, 0(R7)
-	FMOVQ F15, 0(R8)
-	FMOVQ F9, 16(R7)
-	FMOVQ F16, 16(R8)
-	FMOVQ F8, 32(R7)
-	FMOVQ F17, 32(R8)
-	FMOVQ F7, 48(R7)
-	FMOVQ F18, 48(R8)
+	WORD $0x4e2cd56b // fadd v11.4s, v11.4s, v12.4s
+	WORD $0x4e2dd54a // fadd v10.4s, v10.4s, v13.4s
+	WORD $0x4e2ed529 // fadd v9.4s, v9.4s, v14.4s
+	WORD $0x4e2fd508 // fadd v8.4s, v8.4s, v15.4s
+	FMOVQ 496(R3), F16
+	VAND V16.B16, V11.B16, V17.B16
+	VAND V16.B16, V10.B16, V18.B16
+	VAND V16.B16, V9.B16, V19.B16
+	VAND V16.B16, V8.B16, V20.B16
+	WORD $0x6eb1e471 // fcmgt v17.4s, v3.4s, v17.4s
+	WORD $0x6eb2e472 // fcmgt v18.4s, v3.4s, v18.4s
+	WORD $0x6eb3e473 // fcmgt v19.4s, v3.4s, v19.4s
+	WORD $0x6eb4e474 // fcmgt v20.4s, v3.4s, v20.4s
+	FMOVQ 432(R3), F16
+	VBSL V11.B16, V16.B16, V17.B16
+	VBSL V10.B16, V16.B16, V18.B16
+	VBSL V9.B16, V16.B16, V19.B16
+	VBSL V8.B16, V16.B16, V20.B16
+	WORD $0x6e2bdc4b // fmul v11.4s, v2.4s, v11.4s
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
+	WORD $0x6e28dc48 // fmul v8.4s, v2.4s, v8.4s
+	WORD $0x4e2bd58b // fadd v11.4s, v12.4s, v11.4s
+	WORD $0x4e2ad5aa // fadd v10.4s, v13.4s, v10.4s
+	WORD $0x4e29d5c9 // fadd v9.4s, v14.4s, v9.4s
+	WORD $0x4e28d5e8 // fadd v8.4s, v15.4s, v8.4s
+	WORD $0x6e2bdc0b // fmul v11.4s, v0.4s, v11.4s
+	WORD $0x6e2adc0a // fmul v10.4s, v0.4s, v10.4s
+	WORD $0x6e29dc09 // fmul v9.4s, v0.4s, v9.4s
+	WORD $0x6e28dc08 // fmul v8.4s, v0.4s, v8.4s
+	WORD $0x4eabd48b // fsub v11.4s, v4.4s, v11.4s
+	WORD $0x4eaad4aa // fsub v10.4s, v5.4s, v10.4s
+	WORD $0x4ea9d4c9 // fsub v9.4s, v6.4s, v9.4s
+	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
+	FMOVQ F17, 0(R7)
+	FMOVQ F11, 0(R8)
+	FMOVQ F18, 16(R7)
+	FMOVQ F10, 16(R8)
+	FMOVQ F19, 32(R7)
+	FMOVQ F9, 32(R8)
+	FMOVQ F20, 48(R7)
+	FMOVQ F8, 48(R8)
 	ADD $64, R4
 	ADD $64, R5
 	ADD $64, R6
@@ -12987,19 +13029,24 @@ few:
 	BLT rest
 
 four:
-	FMOVQ 0(R4), F18
-	FMOVQ 0(R5), F7
-	WORD $0x6e32dc31 // fmul v17.4s, v1.4s, v18.4s
-	WORD $0x4e31d4f1 // fadd v17.4s, v7.4s, v17.4s
-	FMOVQ 0(R6), F7
-	WORD $0x6e27dc47 // fmul v7.4s, v2.4s, v7.4s
-	WORD $0x4e31d4e7 // fadd v7.4s, v7.4s, v17.4s
-	WORD $0x6e27dc48 // fmul v8.4s, v2.4s, v7.4s
-	WORD $0x4e28d628 // fadd v8.4s, v17.4s, v8.4s
-	WORD $0x6e28dc08 // fmul v8.4s, v0.4s, v8.4s
-	WORD $0x4ea8d648 // fsub v8.4s, v18.4s, v8.4s
-	FMOVQ F7, 0(R7)
-	FMOVQ F8, 0(R8)
+	FMOVQ 0(R4), F8
+	FMOVQ 0(R5), F20
+	WORD $0x6e28dc29 // fmul v9.4s, v1.4s, v8.4s
+	WORD $0x4e29d689 // fadd v9.4s, v20.4s, v9.4s
+	FMOVQ 0(R6), F20
+	WORD $0x6e34dc54 // fmul v20.4s, v2.4s, v20.4s
+	WORD $0x4e29d694 // fadd v20.4s, v20.4s, v9.4s
+	FMOVQ 496(R3), F19
+	VAND V19.B16, V20.B16, V10.B16
+	WORD $0x6eaae46a // fcmgt v10.4s, v3.4s, v10.4s
+	FMOVQ 432(R3), F19
+	VBSL V20.B16, V19.B16, V10.B16
+	WORD $0x6e34dc54 // fmul v20.4s, v2.4s, v20.4s
+	WORD $0x4e34d534 // fadd v20.4s, v9.4s, v20.4s
+	WORD $0x6e34dc14 // fmul v20.4s, v0.4s, v20.4s
+	WORD $0x4eb4d514 // fsub v20.4s, v8.4s, v20.4s
+	FMOVQ F10, 0(R7)
+	FMOVQ F20, 0(R8)
 	ADD $16, R4
 	ADD $16, R5
 	ADD $16, R6
@@ -13014,19 +13061,24 @@ rest:
 	BEQ done
 
 one:
-	FMOVS 0(R4), F8
-	FMOVS 0(R5), F7
-	WORD $0x6e28dc32 // fmul v18.4s, v1.4s, v8.4s
-	WORD $0x4e32d4f2 // fadd v18.4s, v7.4s, v18.4s
-	FMOVS 0(R6), F7
-	WORD $0x6e27dc47 // fmul v7.4s, v2.4s, v7.4s
-	WORD $0x4e32d4e7 // fadd v7.4s, v7.4s, v18.4s
-	WORD $0x6e27dc51 // fmul v17.4s, v2.4s, v7.4s
-	WORD $0x4e31d651 // fadd v17.4s, v18.4s, v17.4s
-	WORD $0x6e31dc11 // fmul v17.4s, v0.4s, v17.4s
-	WORD $0x4eb1d511 // fsub v17.4s, v8.4s, v17.4s
-	FMOVS F7, 0(R7)
-	FMOVS F17, 0(R8)
+	FMOVS 0(R4), F20
+	FMOVS 0(R5), F10
+	WORD $0x6e34dc28 // fmul v8.4s, v1.4s, v20.4s
+	WORD $0x4e28d548 // fadd v8.4s, v10.4s, v8.4s
+	FMOVS 0(R6), F10
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x4e28d54a // fadd v10.4s, v10.4s, v8.4s
+	FMOVQ 496(R3), F9
+	VAND V9.B16, V10.B16, V19.B16
+	WORD $0x6eb3e473 // fcmgt v19.4s, v3.4s, v19.4s
+	FMOVQ 432(R3), F9
+	VBSL V10.B16, V9.B16, V19.B16
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x4e2ad50a // fadd v10.4s, v8.4s, v10.4s
+	WORD $0x6e2adc0a // fmul v10.4s, v0.4s, v10.4s
+	WORD $0x4eaad68a // fsub v10.4s, v20.4s, v10.4s
+	FMOVS F19, 0(R7)
+	FMOVS F10, 0(R8)
 	ADD $4, R4
 	ADD $4, R5
 	ADD $4, R6
@@ -13067,6 +13119,8 @@ TEXT ·vecAdam_neon(SB), NOSPLIT, $0-8
 	VDUP V7.S[0], V7.S4
 	FMOVS 136(R0), F8
 	VDUP V8.S[0], V8.S4
+	FMOVS 160(R0), F9
+	VDUP V9.S[0], V9.S4
 	MOVD 56(R0), R8
 	MOVD 64(R0), R9
 	MOVD 72(R0), R10
@@ -13074,52 +13128,68 @@ TEXT ·vecAdam_neon(SB), NOSPLIT, $0-8
 	BLT few
 
 abreast:
-	FMOVQ 0(R4), F9
-	FMOVQ 16(R4), F10
-	FMOVQ 0(R5), F11
-	FMOVQ 16(R5), F12
-	WORD $0x6e29dc0d // fmul v13.4s, v0.4s, v9.4s
+	FMOVQ 0(R4), F10
+	FMOVQ 16(R4), F11
+	FMOVQ 0(R5), F12
+	FMOVQ 16(R5), F13
 	WORD $0x6e2adc0e // fmul v14.4s, v0.4s, v10.4s
-	WORD $0x4e2dd56d // fadd v13.4s, v11.4s, v13.4s
+	WORD $0x6e2bdc0f // fmul v15.4s, v0.4s, v11.4s
 	WORD $0x4e2ed58e // fadd v14.4s, v12.4s, v14.4s
-	FMOVQ 0(R6), F12
-	FMOVQ 16(R6), F11
+	WORD $0x4e2fd5af // fadd v15.4s, v13.4s, v15.4s
+	FMOVQ 0(R6), F13
+	FMOVQ 16(R6), F12
+	WORD $0x6e2ddc2d // fmul v13.4s, v1.4s, v13.4s
 	WORD $0x6e2cdc2c // fmul v12.4s, v1.4s, v12.4s
-	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
-	WORD $0x6e2ddc4f // fmul v15.4s, v2.4s, v13.4s
 	WORD $0x6e2edc50 // fmul v16.4s, v2.4s, v14.4s
-	WORD $0x4e2fd58f // fadd v15.4s, v12.4s, v15.4s
-	WORD $0x4e30d570 // fadd v16.4s, v11.4s, v16.4s
-	FMOVQ 0(R7), F11
-	FMOVQ 16(R7), F12
-	WORD $0x6e2bdc6b // fmul v11.4s, v3.4s, v11.4s
+	WORD $0x6e2fdc51 // fmul v17.4s, v2.4s, v15.4s
+	WORD $0x4e30d5b0 // fadd v16.4s, v13.4s, v16.4s
+	WORD $0x4e31d591 // fadd v17.4s, v12.4s, v17.4s
+	FMOVQ 0(R7), F12
+	FMOVQ 16(R7), F13
 	WORD $0x6e2cdc6c // fmul v12.4s, v3.4s, v12.4s
-	WORD $0x6e2dddad // fmul v13.4s, v13.4s, v13.4s
+	WORD $0x6e2ddc6d // fmul v13.4s, v3.4s, v13.4s
 	WORD $0x6e2eddce // fmul v14.4s, v14.4s, v14.4s
-	WORD $0x6e2ddc8d // fmul v13.4s, v4.4s, v13.4s
+	WORD $0x6e2fddef // fmul v15.4s, v15.4s, v15.4s
 	WORD $0x6e2edc8e // fmul v14.4s, v4.4s, v14.4s
-	WORD $0x4e2dd56d // fadd v13.4s, v11.4s, v13.4s
+	WORD $0x6e2fdc8f // fmul v15.4s, v4.4s, v15.4s
 	WORD $0x4e2ed58e // fadd v14.4s, v12.4s, v14.4s
-	WORD $0x6ea1f9ac // fsqrt v12.4s, v13.4s
-	WORD $0x6ea1f9cb // fsqrt v11.4s, v14.4s
+	WORD $0x4e2fd5af // fadd v15.4s, v13.4s, v15.4s
+	WORD $0x6ea1f9cd // fsqrt v13.4s, v14.4s
+	WORD $0x6ea1f9ec // fsqrt v12.4s, v15.4s
+	WORD $0x6e25ddad // fmul v13.4s, v13.4s, v5.4s
 	WORD $0x6e25dd8c // fmul v12.4s, v12.4s, v5.4s
-	WORD $0x6e25dd6b // fmul v11.4s, v11.4s, v5.4s
+	WORD $0x4e26d5ad // fadd v13.4s, v13.4s, v6.4s
 	WORD $0x4e26d58c // fadd v12.4s, v12.4s, v6.4s
-	WORD $0x4e26d56b // fadd v11.4s, v11.4s, v6.4s
-	WORD $0x6e29dce9 // fmul v9.4s, v7.4s, v9.4s
 	WORD $0x6e2adcea // fmul v10.4s, v7.4s, v10.4s
-	WORD $0x6e2fdd11 // fmul v17.4s, v8.4s, v15.4s
+	WORD $0x6e2bdceb // fmul v11.4s, v7.4s, v11.4s
 	WORD $0x6e30dd12 // fmul v18.4s, v8.4s, v16.4s
-	WORD $0x6e2cfe2c // fdiv v12.4s, v17.4s, v12.4s
-	WORD $0x6e2bfe4b // fdiv v11.4s, v18.4s, v11.4s
-	WORD $0x4eacd52c // fsub v12.4s, v9.4s, v12.4s
-	WORD $0x4eabd54b // fsub v11.4s, v10.4s, v11.4s
-	FMOVQ F12, 0(R8)
-	FMOVQ F15, 0(R9)
-	FMOVQ F13, 0(R10)
-	FMOVQ F11, 16(R8)
-	FMOVQ F16, 16(R9)
-	FMOVQ F14, 16(R10)
+	WORD $0x6e31dd13 // fmul v19.4s, v8.4s, v17.4s
+	WORD $0x6e2dfe4d // fdiv v13.4s, v18.4s, v13.4s
+	WORD $0x6e2cfe6c // fdiv v12.4s, v19.4s, v12.4s
+	WORD $0x4eadd54d // fsub v13.4s, v10.4s, v13.4s
+	WORD $0x4eacd56c // fsub v12.4s, v11.4s, v12.4s
+	FMOVQ 496(R3), F11
+	VAND V11.B16, V16.B16, V10.B16
+	VAND V11.B16, V17.B16, V19.B16
+	WORD $0x6eaae52a // fcmgt v10.4s, v9.4s, v10.4s
+	WORD $0x6eb3e533 // fcmgt v19.4s, v9.4s, v19.4s
+	FMOVQ 432(R3), F11
+	VBSL V16.B16, V11.B16, V10.B16
+	VBSL V17.B16, V11.B16, V19.B16
+	FMOVQ 496(R3), F11
+	VAND V11.B16, V14.B16, V17.B16
+	VAND V11.B16, V15.B16, V16.B16
+	WORD $0x6eb1e531 // fcmgt v17.4s, v9.4s, v17.4s
+	WORD $0x6eb0e530 // fcmgt v16.4s, v9.4s, v16.4s
+	FMOVQ 432(R3), F11
+	VBSL V14.B16, V11.B16, V17.B16
+	VBSL V15.B16, V11.B16, V16.B16
+	FMOVQ F13, 0(R8)
+	FMOVQ F10, 0(R9)
+	FMOVQ F17, 0(R10)
+	FMOVQ F12, 16(R8)
+	FMOVQ F19, 16(R9)
+	FMOVQ F16, 16(R10)
 	ADD $32, R4
 	ADD $32, R5
 	ADD $32, R6
@@ -13137,29 +13207,39 @@ few:
 	BLT rest
 
 four:
-	FMOVQ 0(R4), F11
-	FMOVQ 0(R5), F14
-	WORD $0x6e2bdc10 // fmul v16.4s, v0.4s, v11.4s
-	WORD $0x4e30d5d0 // fadd v16.4s, v14.4s, v16.4s
-	FMOVQ 0(R6), F14
-	WORD $0x6e2edc2e // fmul v14.4s, v1.4s, v14.4s
-	WORD $0x6e30dc4c // fmul v12.4s, v2.4s, v16.4s
-	WORD $0x4e2cd5cc // fadd v12.4s, v14.4s, v12.4s
-	FMOVQ 0(R7), F14
-	WORD $0x6e2edc6e // fmul v14.4s, v3.4s, v14.4s
-	WORD $0x6e30de10 // fmul v16.4s, v16.4s, v16.4s
-	WORD $0x6e30dc90 // fmul v16.4s, v4.4s, v16.4s
-	WORD $0x4e30d5d0 // fadd v16.4s, v14.4s, v16.4s
-	WORD $0x6ea1fa0e // fsqrt v14.4s, v16.4s
-	WORD $0x6e25ddce // fmul v14.4s, v14.4s, v5.4s
-	WORD $0x4e26d5ce // fadd v14.4s, v14.4s, v6.4s
-	WORD $0x6e2bdceb // fmul v11.4s, v7.4s, v11.4s
-	WORD $0x6e2cdd0d // fmul v13.4s, v8.4s, v12.4s
-	WORD $0x6e2efdae // fdiv v14.4s, v13.4s, v14.4s
-	WORD $0x4eaed56e // fsub v14.4s, v11.4s, v14.4s
-	FMOVQ F14, 0(R8)
-	FMOVQ F12, 0(R9)
-	FMOVQ F16, 0(R10)
+	FMOVQ 0(R4), F16
+	FMOVQ 0(R5), F19
+	WORD $0x6e30dc0c // fmul v12.4s, v0.4s, v16.4s
+	WORD $0x4e2cd66c // fadd v12.4s, v19.4s, v12.4s
+	FMOVQ 0(R6), F19
+	WORD $0x6e33dc33 // fmul v19.4s, v1.4s, v19.4s
+	WORD $0x6e2cdc51 // fmul v17.4s, v2.4s, v12.4s
+	WORD $0x4e31d671 // fadd v17.4s, v19.4s, v17.4s
+	FMOVQ 0(R7), F19
+	WORD $0x6e33dc73 // fmul v19.4s, v3.4s, v19.4s
+	WORD $0x6e2cdd8c // fmul v12.4s, v12.4s, v12.4s
+	WORD $0x6e2cdc8c // fmul v12.4s, v4.4s, v12.4s
+	WORD $0x4e2cd66c // fadd v12.4s, v19.4s, v12.4s
+	WORD $0x6ea1f993 // fsqrt v19.4s, v12.4s
+	WORD $0x6e25de73 // fmul v19.4s, v19.4s, v5.4s
+	WORD $0x4e26d673 // fadd v19.4s, v19.4s, v6.4s
+	WORD $0x6e30dcf0 // fmul v16.4s, v7.4s, v16.4s
+	WORD $0x6e31dd0a // fmul v10.4s, v8.4s, v17.4s
+	WORD $0x6e33fd53 // fdiv v19.4s, v10.4s, v19.4s
+	WORD $0x4eb3d613 // fsub v19.4s, v16.4s, v19.4s
+	FMOVQ 496(R3), F16
+	VAND V16.B16, V17.B16, V10.B16
+	WORD $0x6eaae52a // fcmgt v10.4s, v9.4s, v10.4s
+	FMOVQ 432(R3), F16
+	VBSL V17.B16, V16.B16, V10.B16
+	FMOVQ 496(R3), F16
+	VAND V16.B16, V12.B16, V17.B16
+	WORD $0x6eb1e531 // fcmgt v17.4s, v9.4s, v17.4s
+	FMOVQ 432(R3), F16
+	VBSL V12.B16, V16.B16, V17.B16
+	FMOVQ F19, 0(R8)
+	FMOVQ F10, 0(R9)
+	FMOVQ F17, 0(R10)
 	ADD $16, R4
 	ADD $16, R5
 	ADD $16, R6
@@ -13176,29 +13256,39 @@ rest:
 	BEQ done
 
 one:
-	FMOVS 0(R4), F14
-	FMOVS 0(R5), F16
-	WORD $0x6e2edc0c // fmul v12.4s, v0.4s, v14.4s
-	WORD $0x4e2cd60c // fadd v12.4s, v16.4s, v12.4s
-	FMOVS 0(R6), F16
-	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
-	WORD $0x6e2cdc4b // fmul v11.4s, v2.4s, v12.4s
-	WORD $0x4e2bd60b // fadd v11.4s, v16.4s, v11.4s
-	FMOVS 0(R7), F16
-	WORD $0x6e30dc70 // fmul v16.4s, v3.4s, v16.4s
-	WORD $0x6e2cdd8c // fmul v12.4s, v12.4s, v12.4s
-	WORD $0x6e2cdc8c // fmul v12.4s, v4.4s, v12.4s
-	WORD $0x4e2cd60c // fadd v12.4s, v16.4s, v12.4s
-	WORD $0x6ea1f990 // fsqrt v16.4s, v12.4s
-	WORD $0x6e25de10 // fmul v16.4s, v16.4s, v5.4s
-	WORD $0x4e26d610 // fadd v16.4s, v16.4s, v6.4s
-	WORD $0x6e2edcee // fmul v14.4s, v7.4s, v14.4s
-	WORD $0x6e2bdd0d // fmul v13.4s, v8.4s, v11.4s
-	WORD $0x6e30fdb0 // fdiv v16.4s, v13.4s, v16.4s
-	WORD $0x4eb0d5d0 // fsub v16.4s, v14.4s, v16.4s
-	FMOVS F16, 0(R8)
-	FMOVS F11, 0(R9)
-	FMOVS F12, 0(R10)
+	FMOVS 0(R4), F17
+	FMOVS 0(R5), F10
+	WORD $0x6e31dc13 // fmul v19.4s, v0.4s, v17.4s
+	WORD $0x4e33d553 // fadd v19.4s, v10.4s, v19.4s
+	FMOVS 0(R6), F10
+	WORD $0x6e2adc2a // fmul v10.4s, v1.4s, v10.4s
+	WORD $0x6e33dc50 // fmul v16.4s, v2.4s, v19.4s
+	WORD $0x4e30d550 // fadd v16.4s, v10.4s, v16.4s
+	FMOVS 0(R7), F10
+	WORD $0x6e2adc6a // fmul v10.4s, v3.4s, v10.4s
+	WORD $0x6e33de73 // fmul v19.4s, v19.4s, v19.4s
+	WORD $0x6e33dc93 // fmul v19.4s, v4.4s, v19.4s
+	WORD $0x4e33d553 // fadd v19.4s, v10.4s, v19.4s
+	WORD $0x6ea1fa6a // fsqrt v10.4s, v19.4s
+	WORD $0x6e25dd4a // fmul v10.4s, v10.4s, v5.4s
+	WORD $0x4e26d54a // fadd v10.4s, v10.4s, v6.4s
+	WORD $0x6e31dcf1 // fmul v17.4s, v7.4s, v17.4s
+	WORD $0x6e30dd0c // fmul v12.4s, v8.4s, v16.4s
+	WORD $0x6e2afd8a // fdiv v10.4s, v12.4s, v10.4s
+	WORD $0x4eaad62a // fsub v10.4s, v17.4s, v10.4s
+	FMOVQ 496(R3), F17
+	VAND V17.B16, V16.B16, V12.B16
+	WORD $0x6eace52c // fcmgt v12.4s, v9.4s, v12.4s
+	FMOVQ 432(R3), F17
+	VBSL V16.B16, V17.B16, V12.B16
+	FMOVQ 496(R3), F17
+	VAND V17.B16, V19.B16, V16.B16
+	WORD $0x6eb0e530 // fcmgt v16.4s, v9.4s, v16.4s
+	FMOVQ 432(R3), F17
+	VBSL V19.B16, V17.B16, V16.B16
+	FMOVS F10, 0(R8)
+	FMOVS F12, 0(R9)
+	FMOVS F16, 0(R10)
 	ADD $4, R4
 	ADD $4, R5
 	ADD $4, R6
@@ -13206,6 +13296,88 @@ one:
 	ADD $4, R8
 	ADD $4, R9
 	ADD $4, R10
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecFlush_neon(p *vector)
+TEXT ·vecFlush_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 160(R0), F0
+	VDUP V0.S[0], V0.S4
+	MOVD 56(R0), R5
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F1
+	FMOVQ 16(R4), F2
+	FMOVQ 32(R4), F3
+	FMOVQ 48(R4), F4
+	FMOVQ 496(R3), F5
+	VAND V5.B16, V1.B16, V6.B16
+	VAND V5.B16, V2.B16, V7.B16
+	VAND V5.B16, V3.B16, V8.B16
+	VAND V5.B16, V4.B16, V9.B16
+	WORD $0x6ea6e406 // fcmgt v6.4s, v0.4s, v6.4s
+	WORD $0x6ea7e407 // fcmgt v7.4s, v0.4s, v7.4s
+	WORD $0x6ea8e408 // fcmgt v8.4s, v0.4s, v8.4s
+	WORD $0x6ea9e409 // fcmgt v9.4s, v0.4s, v9.4s
+	FMOVQ 432(R3), F5
+	VBSL V1.B16, V5.B16, V6.B16
+	VBSL V2.B16, V5.B16, V7.B16
+	VBSL V3.B16, V5.B16, V8.B16
+	VBSL V4.B16, V5.B16, V9.B16
+	FMOVQ F6, 0(R5)
+	FMOVQ F7, 16(R5)
+	FMOVQ F8, 32(R5)
+	FMOVQ F9, 48(R5)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F9
+	FMOVQ 496(R3), F8
+	VAND V8.B16, V9.B16, V7.B16
+	WORD $0x6ea7e407 // fcmgt v7.4s, v0.4s, v7.4s
+	FMOVQ 432(R3), F8
+	VBSL V9.B16, V8.B16, V7.B16
+	FMOVQ F7, 0(R5)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F7
+	FMOVQ 496(R3), F8
+	VAND V8.B16, V7.B16, V9.B16
+	WORD $0x6ea9e409 // fcmgt v9.4s, v0.4s, v9.4s
+	FMOVQ 432(R3), F8
+	VBSL V7.B16, V8.B16, V9.B16
+	FMOVS F9, 0(R5)
+	ADD $4, R4
+	ADD $4, R5
 	ADD $1, R2
 	SUBS $1, R1
 	BNE one
@@ -16985,7 +17157,7 @@ TEXT ·vecRowsTopOfPairs_neon(SB), NOSPLIT, $0-8
 	MOVD 16(R0), R5
 	MOVD 24(R0), R6
 	MOVD 32(R0), R7
-	ADD $160, R0, R8
+	ADD $168, R0, R8
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R8), F0
@@ -17157,7 +17329,7 @@ TEXT ·vecRowsTop_neon(SB), NOSPLIT, $0-8
 	MOVD $constants_vec<>(SB), R3
 	MOVD $0, R2
 	MOVD 8(R0), R4
-	ADD $160, R0, R5
+	ADD $168, R0, R5
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R5), F0
@@ -18132,7 +18304,7 @@ TEXT ·vecRowsBytes_neon(SB), NOSPLIT, $0-8
 	FMOVS 120(R0), F1
 	VDUP V1.S[0], V1.S4
 	MOVD 56(R0), R8
-	ADD $160, R0, R9
+	ADD $168, R0, R9
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R9), F2
@@ -18767,7 +18939,7 @@ TEXT ·vecRowsQuantizeSums_neon(SB), NOSPLIT, $0-8
 	MOVD 56(R0), R6
 	FMOVS 104(R0), F2
 	VDUP V2.S[0], V2.S4
-	ADD $160, R0, R7
+	ADD $168, R0, R7
 	SUBS $16, R1
 	BLT few
 	FMOVQ 0(R7), F3
@@ -19765,182 +19937,15 @@ TEXT ·vecRMSProp_neon(SB), NOSPLIT, $0-8
 	MOVD 24(R0), R6
 	FMOVS 112(R0), F2
 	VDUP V2.S[0], V2.S4
-	FMOVS 128(R0), F3
+	FMOVS 160(R0), F3
 	VDUP V3.S[0], V3.S4
-	FMOVS 120(R0), F4
+	FMOVS 128(R0), F4
 	VDUP V4.S[0], V4.S4
-	FMOVS 88(R0), F5
+	FMOVS 120(R0), F5
 	VDUP V5.S[0], V5.S4
-	MOVD 56(R0), R7
-	SUBS $16, R1
-	BLT few
-
-abreast:
-	FMOVQ 0(R4), F6
-	FMOVQ 16(R4), F7
-	FMOVQ 32(R4), F8
-	FMOVQ 48(R4), F9
-	FMOVQ 0(R5), F10
-	FMOVQ 16(R5), F11
-	FMOVQ 32(R5), F12
-	FMOVQ 48(R5), F13
-	WORD $0x6e26dc0e // fmul v14.4s, v0.4s, v6.4s
-	WORD $0x6e27dc0f // fmul v15.4s, v0.4s, v7.4s
-	WORD $0x6e28dc10 // fmul v16.4s, v0.4s, v8.4s
-	WORD $0x6e29dc11 // fmul v17.4s, v0.4s, v9.4s
-	WORD $0x4e2ed54e // fadd v14.4s, v10.4s, v14.4s
-	WORD $0x4e2fd56f // fadd v15.4s, v11.4s, v15.4s
-	WORD $0x4e30d590 // fadd v16.4s, v12.4s, v16.4s
-	WORD $0x4e31d5b1 // fadd v17.4s, v13.4s, v17.4s
-	WORD $0x6e2eddcd // fmul v13.4s, v14.4s, v14.4s
-	WORD $0x6e2fddec // fmul v12.4s, v15.4s, v15.4s
-	WORD $0x6e30de0b // fmul v11.4s, v16.4s, v16.4s
-	WORD $0x6e31de2a // fmul v10.4s, v17.4s, v17.4s
-	FMOVQ 0(R6), F18
-	FMOVQ 16(R6), F19
-	FMOVQ 32(R6), F20
-	FMOVQ 48(R6), F21
-	WORD $0x6e32dc32 // fmul v18.4s, v1.4s, v18.4s
-	WORD $0x6e33dc33 // fmul v19.4s, v1.4s, v19.4s
-	WORD $0x6e34dc34 // fmul v20.4s, v1.4s, v20.4s
-	WORD $0x6e35dc35 // fmul v21.4s, v1.4s, v21.4s
-	WORD $0x6e2ddc4d // fmul v13.4s, v2.4s, v13.4s
-	WORD $0x6e2cdc4c // fmul v12.4s, v2.4s, v12.4s
-	WORD $0x6e2bdc4b // fmul v11.4s, v2.4s, v11.4s
-	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
-	WORD $0x4e2dd64d // fadd v13.4s, v18.4s, v13.4s
-	WORD $0x4e2cd66c // fadd v12.4s, v19.4s, v12.4s
-	WORD $0x4e2bd68b // fadd v11.4s, v20.4s, v11.4s
-	WORD $0x4e2ad6aa // fadd v10.4s, v21.4s, v10.4s
-	WORD $0x4e23d5b5 // fadd v21.4s, v13.4s, v3.4s
-	WORD $0x4e23d594 // fadd v20.4s, v12.4s, v3.4s
-	WORD $0x4e23d573 // fadd v19.4s, v11.4s, v3.4s
-	WORD $0x4e23d552 // fadd v18.4s, v10.4s, v3.4s
-	WORD $0x6ea1fab5 // fsqrt v21.4s, v21.4s
-	WORD $0x6ea1fa94 // fsqrt v20.4s, v20.4s
-	WORD $0x6ea1fa73 // fsqrt v19.4s, v19.4s
-	WORD $0x6ea1fa52 // fsqrt v18.4s, v18.4s
-	WORD $0x4e24d6b5 // fadd v21.4s, v21.4s, v4.4s
-	WORD $0x4e24d694 // fadd v20.4s, v20.4s, v4.4s
-	WORD $0x4e24d673 // fadd v19.4s, v19.4s, v4.4s
-	WORD $0x4e24d652 // fadd v18.4s, v18.4s, v4.4s
-	WORD $0x6e35fdd5 // fdiv v21.4s, v14.4s, v21.4s
-	WORD $0x6e34fdf4 // fdiv v20.4s, v15.4s, v20.4s
-	WORD $0x6e33fe13 // fdiv v19.4s, v16.4s, v19.4s
-	WORD $0x6e32fe32 // fdiv v18.4s, v17.4s, v18.4s
-	WORD $0x6e35dcb5 // fmul v21.4s, v5.4s, v21.4s
-	WORD $0x6e34dcb4 // fmul v20.4s, v5.4s, v20.4s
-	WORD $0x6e33dcb3 // fmul v19.4s, v5.4s, v19.4s
-	WORD $0x6e32dcb2 // fmul v18.4s, v5.4s, v18.4s
-	WORD $0x4eb5d4d5 // fsub v21.4s, v6.4s, v21.4s
-	WORD $0x4eb4d4f4 // fsub v20.4s, v7.4s, v20.4s
-	WORD $0x4eb3d513 // fsub v19.4s, v8.4s, v19.4s
-	WORD $0x4eb2d532 // fsub v18.4s, v9.4s, v18.4s
-	FMOVQ F13, 0(R6)
-	FMOVQ F21, 0(R7)
-	FMOVQ F12, 16(R6)
-	FMOVQ F20, 16(R7)
-	FMOVQ F11, 32(R6)
-	FMOVQ F19, 32(R7)
-	FMOVQ F10, 48(R6)
-	FMOVQ F18, 48(R7)
-	ADD $64, R4
-	ADD $64, R5
-	ADD $64, R6
-	ADD $64, R7
-	ADD $16, R2
-	SUBS $16, R1
-	BGE abreast
-
-few:
-	ADD $16, R1
-	SUBS $4, R1
-	BLT rest
-
-four:
-	FMOVQ 0(R4), F18
-	FMOVQ 0(R5), F10
-	WORD $0x6e32dc13 // fmul v19.4s, v0.4s, v18.4s
-	WORD $0x4e33d553 // fadd v19.4s, v10.4s, v19.4s
-	WORD $0x6e33de6a // fmul v10.4s, v19.4s, v19.4s
-	FMOVQ 0(R6), F11
-	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
-	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
-	WORD $0x4e2ad56a // fadd v10.4s, v11.4s, v10.4s
-	WORD $0x4e23d54b // fadd v11.4s, v10.4s, v3.4s
-	WORD $0x6ea1f96b // fsqrt v11.4s, v11.4s
-	WORD $0x4e24d56b // fadd v11.4s, v11.4s, v4.4s
-	WORD $0x6e2bfe6b // fdiv v11.4s, v19.4s, v11.4s
-	WORD $0x6e2bdcab // fmul v11.4s, v5.4s, v11.4s
-	WORD $0x4eabd64b // fsub v11.4s, v18.4s, v11.4s
-	FMOVQ F10, 0(R6)
-	FMOVQ F11, 0(R7)
-	ADD $16, R4
-	ADD $16, R5
-	ADD $16, R6
-	ADD $16, R7
-	ADD $4, R2
-	SUBS $4, R1
-	BGE four
-
-rest:
-	ADDS $4, R1
-	BEQ done
-
-one:
-	FMOVS 0(R4), F11
-	FMOVS 0(R5), F10
-	WORD $0x6e2bdc12 // fmul v18.4s, v0.4s, v11.4s
-	WORD $0x4e32d552 // fadd v18.4s, v10.4s, v18.4s
-	WORD $0x6e32de4a // fmul v10.4s, v18.4s, v18.4s
-	FMOVS 0(R6), F19
-	WORD $0x6e33dc33 // fmul v19.4s, v1.4s, v19.4s
-	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
-	WORD $0x4e2ad66a // fadd v10.4s, v19.4s, v10.4s
-	WORD $0x4e23d553 // fadd v19.4s, v10.4s, v3.4s
-	WORD $0x6ea1fa73 // fsqrt v19.4s, v19.4s
-	WORD $0x4e24d673 // fadd v19.4s, v19.4s, v4.4s
-	WORD $0x6e33fe53 // fdiv v19.4s, v18.4s, v19.4s
-	WORD $0x6e33dcb3 // fmul v19.4s, v5.4s, v19.4s
-	WORD $0x4eb3d573 // fsub v19.4s, v11.4s, v19.4s
-	FMOVS F10, 0(R6)
-	FMOVS F19, 0(R7)
-	ADD $4, R4
-	ADD $4, R5
-	ADD $4, R6
-	ADD $4, R7
-	ADD $1, R2
-	SUBS $1, R1
-	BNE one
-
-done:
-	RET
-
-// func vecRMSPropM_neon(p *vector)
-TEXT ·vecRMSPropM_neon(SB), NOSPLIT, $0-8
-	MOVD p+0(FP), R0
-	MOVD 0(R0), R1
-	MOVD $constants_vec<>(SB), R3
-	MOVD $0, R2
-	MOVD 8(R0), R4
-	MOVD 16(R0), R5
-	FMOVS 96(R0), F0
-	VDUP V0.S[0], V0.S4
-	FMOVS 104(R0), F1
-	VDUP V1.S[0], V1.S4
-	MOVD 24(R0), R6
-	FMOVS 112(R0), F2
-	VDUP V2.S[0], V2.S4
-	FMOVS 128(R0), F3
-	VDUP V3.S[0], V3.S4
-	FMOVS 120(R0), F4
-	VDUP V4.S[0], V4.S4
-	FMOVS 136(R0), F5
-	VDUP V5.S[0], V5.S4
-	MOVD 40(R0), R7
 	FMOVS 88(R0), F6
 	VDUP V6.S[0], V6.S4
-	MOVD 56(R0), R8
+	MOVD 56(R0), R7
 	SUBS $16, R1
 	BLT few
 
@@ -19981,54 +19986,277 @@ abreast:
 	WORD $0x4e2dd68d // fadd v13.4s, v20.4s, v13.4s
 	WORD $0x4e2cd6ac // fadd v12.4s, v21.4s, v12.4s
 	WORD $0x4e2bd6cb // fadd v11.4s, v22.4s, v11.4s
-	WORD $0x4e23d5d6 // fadd v22.4s, v14.4s, v3.4s
-	WORD $0x4e23d5b5 // fadd v21.4s, v13.4s, v3.4s
-	WORD $0x4e23d594 // fadd v20.4s, v12.4s, v3.4s
-	WORD $0x4e23d573 // fadd v19.4s, v11.4s, v3.4s
-	WORD $0x6ea1fad6 // fsqrt v22.4s, v22.4s
-	WORD $0x6ea1fab5 // fsqrt v21.4s, v21.4s
-	WORD $0x6ea1fa94 // fsqrt v20.4s, v20.4s
-	WORD $0x6ea1fa73 // fsqrt v19.4s, v19.4s
-	WORD $0x4e24d6d6 // fadd v22.4s, v22.4s, v4.4s
-	WORD $0x4e24d6b5 // fadd v21.4s, v21.4s, v4.4s
-	WORD $0x4e24d694 // fadd v20.4s, v20.4s, v4.4s
-	WORD $0x4e24d673 // fadd v19.4s, v19.4s, v4.4s
-	WORD $0x6e36fdf6 // fdiv v22.4s, v15.4s, v22.4s
-	WORD $0x6e35fe15 // fdiv v21.4s, v16.4s, v21.4s
-	WORD $0x6e34fe34 // fdiv v20.4s, v17.4s, v20.4s
-	WORD $0x6e33fe53 // fdiv v19.4s, v18.4s, v19.4s
-	FMOVQ 0(R7), F18
-	FMOVQ 16(R7), F17
-	FMOVQ 32(R7), F16
-	FMOVQ 48(R7), F15
-	WORD $0x6e32dcb2 // fmul v18.4s, v5.4s, v18.4s
-	WORD $0x6e31dcb1 // fmul v17.4s, v5.4s, v17.4s
-	WORD $0x6e30dcb0 // fmul v16.4s, v5.4s, v16.4s
-	WORD $0x6e2fdcaf // fmul v15.4s, v5.4s, v15.4s
-	WORD $0x4e36d656 // fadd v22.4s, v18.4s, v22.4s
-	WORD $0x4e35d635 // fadd v21.4s, v17.4s, v21.4s
-	WORD $0x4e34d614 // fadd v20.4s, v16.4s, v20.4s
+	FMOVQ 496(R3), F22
+	VAND V22.B16, V14.B16, V21.B16
+	VAND V22.B16, V13.B16, V20.B16
+	VAND V22.B16, V12.B16, V19.B16
+	VAND V22.B16, V11.B16, V23.B16
+	WORD $0x6eb5e475 // fcmgt v21.4s, v3.4s, v21.4s
+	WORD $0x6eb4e474 // fcmgt v20.4s, v3.4s, v20.4s
+	WORD $0x6eb3e473 // fcmgt v19.4s, v3.4s, v19.4s
+	WORD $0x6eb7e477 // fcmgt v23.4s, v3.4s, v23.4s
+	FMOVQ 432(R3), F22
+	VBSL V14.B16, V22.B16, V21.B16
+	VBSL V13.B16, V22.B16, V20.B16
+	VBSL V12.B16, V22.B16, V19.B16
+	VBSL V11.B16, V22.B16, V23.B16
+	WORD $0x4e24d5ce // fadd v14.4s, v14.4s, v4.4s
+	WORD $0x4e24d5ad // fadd v13.4s, v13.4s, v4.4s
+	WORD $0x4e24d58c // fadd v12.4s, v12.4s, v4.4s
+	WORD $0x4e24d56b // fadd v11.4s, v11.4s, v4.4s
+	WORD $0x6ea1f9ce // fsqrt v14.4s, v14.4s
+	WORD $0x6ea1f9ad // fsqrt v13.4s, v13.4s
+	WORD $0x6ea1f98c // fsqrt v12.4s, v12.4s
+	WORD $0x6ea1f96b // fsqrt v11.4s, v11.4s
+	WORD $0x4e25d5ce // fadd v14.4s, v14.4s, v5.4s
+	WORD $0x4e25d5ad // fadd v13.4s, v13.4s, v5.4s
+	WORD $0x4e25d58c // fadd v12.4s, v12.4s, v5.4s
+	WORD $0x4e25d56b // fadd v11.4s, v11.4s, v5.4s
+	WORD $0x6e2efdee // fdiv v14.4s, v15.4s, v14.4s
+	WORD $0x6e2dfe0d // fdiv v13.4s, v16.4s, v13.4s
+	WORD $0x6e2cfe2c // fdiv v12.4s, v17.4s, v12.4s
+	WORD $0x6e2bfe4b // fdiv v11.4s, v18.4s, v11.4s
+	WORD $0x6e2edcce // fmul v14.4s, v6.4s, v14.4s
+	WORD $0x6e2ddccd // fmul v13.4s, v6.4s, v13.4s
+	WORD $0x6e2cdccc // fmul v12.4s, v6.4s, v12.4s
+	WORD $0x6e2bdccb // fmul v11.4s, v6.4s, v11.4s
+	WORD $0x4eaed4ee // fsub v14.4s, v7.4s, v14.4s
+	WORD $0x4eadd50d // fsub v13.4s, v8.4s, v13.4s
+	WORD $0x4eacd52c // fsub v12.4s, v9.4s, v12.4s
+	WORD $0x4eabd54b // fsub v11.4s, v10.4s, v11.4s
+	FMOVQ F21, 0(R6)
+	FMOVQ F14, 0(R7)
+	FMOVQ F20, 16(R6)
+	FMOVQ F13, 16(R7)
+	FMOVQ F19, 32(R6)
+	FMOVQ F12, 32(R7)
+	FMOVQ F23, 48(R6)
+	FMOVQ F11, 48(R7)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $64, R7
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F11
+	FMOVQ 0(R5), F23
+	WORD $0x6e2bdc0c // fmul v12.4s, v0.4s, v11.4s
+	WORD $0x4e2cd6ec // fadd v12.4s, v23.4s, v12.4s
+	WORD $0x6e2cdd97 // fmul v23.4s, v12.4s, v12.4s
+	FMOVQ 0(R6), F19
+	WORD $0x6e33dc33 // fmul v19.4s, v1.4s, v19.4s
+	WORD $0x6e37dc57 // fmul v23.4s, v2.4s, v23.4s
+	WORD $0x4e37d677 // fadd v23.4s, v19.4s, v23.4s
+	FMOVQ 496(R3), F19
+	VAND V19.B16, V23.B16, V13.B16
+	WORD $0x6eade46d // fcmgt v13.4s, v3.4s, v13.4s
+	FMOVQ 432(R3), F19
+	VBSL V23.B16, V19.B16, V13.B16
+	WORD $0x4e24d6f7 // fadd v23.4s, v23.4s, v4.4s
+	WORD $0x6ea1faf7 // fsqrt v23.4s, v23.4s
+	WORD $0x4e25d6f7 // fadd v23.4s, v23.4s, v5.4s
+	WORD $0x6e37fd97 // fdiv v23.4s, v12.4s, v23.4s
+	WORD $0x6e37dcd7 // fmul v23.4s, v6.4s, v23.4s
+	WORD $0x4eb7d577 // fsub v23.4s, v11.4s, v23.4s
+	FMOVQ F13, 0(R6)
+	FMOVQ F23, 0(R7)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F23
+	FMOVS 0(R5), F13
+	WORD $0x6e37dc0b // fmul v11.4s, v0.4s, v23.4s
+	WORD $0x4e2bd5ab // fadd v11.4s, v13.4s, v11.4s
+	WORD $0x6e2bdd6d // fmul v13.4s, v11.4s, v11.4s
+	FMOVS 0(R6), F12
+	WORD $0x6e2cdc2c // fmul v12.4s, v1.4s, v12.4s
+	WORD $0x6e2ddc4d // fmul v13.4s, v2.4s, v13.4s
+	WORD $0x4e2dd58d // fadd v13.4s, v12.4s, v13.4s
+	FMOVQ 496(R3), F12
+	VAND V12.B16, V13.B16, V19.B16
+	WORD $0x6eb3e473 // fcmgt v19.4s, v3.4s, v19.4s
+	FMOVQ 432(R3), F12
+	VBSL V13.B16, V12.B16, V19.B16
+	WORD $0x4e24d5ad // fadd v13.4s, v13.4s, v4.4s
+	WORD $0x6ea1f9ad // fsqrt v13.4s, v13.4s
+	WORD $0x4e25d5ad // fadd v13.4s, v13.4s, v5.4s
+	WORD $0x6e2dfd6d // fdiv v13.4s, v11.4s, v13.4s
+	WORD $0x6e2ddccd // fmul v13.4s, v6.4s, v13.4s
+	WORD $0x4eadd6ed // fsub v13.4s, v23.4s, v13.4s
+	FMOVS F19, 0(R6)
+	FMOVS F13, 0(R7)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRMSPropM_neon(p *vector)
+TEXT ·vecRMSPropM_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 104(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 112(R0), F2
+	VDUP V2.S[0], V2.S4
+	FMOVS 160(R0), F3
+	VDUP V3.S[0], V3.S4
+	FMOVS 128(R0), F4
+	VDUP V4.S[0], V4.S4
+	FMOVS 120(R0), F5
+	VDUP V5.S[0], V5.S4
+	FMOVS 136(R0), F6
+	VDUP V6.S[0], V6.S4
+	MOVD 40(R0), R7
+	FMOVS 88(R0), F7
+	VDUP V7.S[0], V7.S4
+	MOVD 56(R0), R8
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F8
+	FMOVQ 16(R4), F9
+	FMOVQ 32(R4), F10
+	FMOVQ 48(R4), F11
+	FMOVQ 0(R5), F12
+	FMOVQ 16(R5), F13
+	FMOVQ 32(R5), F14
+	FMOVQ 48(R5), F15
+	WORD $0x6e28dc10 // fmul v16.4s, v0.4s, v8.4s
+	WORD $0x6e29dc11 // fmul v17.4s, v0.4s, v9.4s
+	WORD $0x6e2adc12 // fmul v18.4s, v0.4s, v10.4s
+	WORD $0x6e2bdc13 // fmul v19.4s, v0.4s, v11.4s
+	WORD $0x4e30d590 // fadd v16.4s, v12.4s, v16.4s
+	WORD $0x4e31d5b1 // fadd v17.4s, v13.4s, v17.4s
+	WORD $0x4e32d5d2 // fadd v18.4s, v14.4s, v18.4s
 	WORD $0x4e33d5f3 // fadd v19.4s, v15.4s, v19.4s
-	WORD $0x6e36dccf // fmul v15.4s, v6.4s, v22.4s
-	WORD $0x6e35dcd0 // fmul v16.4s, v6.4s, v21.4s
-	WORD $0x6e34dcd1 // fmul v17.4s, v6.4s, v20.4s
-	WORD $0x6e33dcd2 // fmul v18.4s, v6.4s, v19.4s
-	WORD $0x4eafd4ef // fsub v15.4s, v7.4s, v15.4s
-	WORD $0x4eb0d510 // fsub v16.4s, v8.4s, v16.4s
-	WORD $0x4eb1d531 // fsub v17.4s, v9.4s, v17.4s
-	WORD $0x4eb2d552 // fsub v18.4s, v10.4s, v18.4s
-	FMOVQ F14, 0(R6)
-	FMOVQ F22, 0(R7)
+	WORD $0x6e30de0f // fmul v15.4s, v16.4s, v16.4s
+	WORD $0x6e31de2e // fmul v14.4s, v17.4s, v17.4s
+	WORD $0x6e32de4d // fmul v13.4s, v18.4s, v18.4s
+	WORD $0x6e33de6c // fmul v12.4s, v19.4s, v19.4s
+	FMOVQ 0(R6), F20
+	FMOVQ 16(R6), F21
+	FMOVQ 32(R6), F22
+	FMOVQ 48(R6), F23
+	WORD $0x6e34dc34 // fmul v20.4s, v1.4s, v20.4s
+	WORD $0x6e35dc35 // fmul v21.4s, v1.4s, v21.4s
+	WORD $0x6e36dc36 // fmul v22.4s, v1.4s, v22.4s
+	WORD $0x6e37dc37 // fmul v23.4s, v1.4s, v23.4s
+	WORD $0x6e2fdc4f // fmul v15.4s, v2.4s, v15.4s
+	WORD $0x6e2edc4e // fmul v14.4s, v2.4s, v14.4s
+	WORD $0x6e2ddc4d // fmul v13.4s, v2.4s, v13.4s
+	WORD $0x6e2cdc4c // fmul v12.4s, v2.4s, v12.4s
+	WORD $0x4e2fd68f // fadd v15.4s, v20.4s, v15.4s
+	WORD $0x4e2ed6ae // fadd v14.4s, v21.4s, v14.4s
+	WORD $0x4e2dd6cd // fadd v13.4s, v22.4s, v13.4s
+	WORD $0x4e2cd6ec // fadd v12.4s, v23.4s, v12.4s
+	FMOVQ 496(R3), F23
+	VAND V23.B16, V15.B16, V22.B16
+	VAND V23.B16, V14.B16, V21.B16
+	VAND V23.B16, V13.B16, V20.B16
+	VAND V23.B16, V12.B16, V24.B16
+	WORD $0x6eb6e476 // fcmgt v22.4s, v3.4s, v22.4s
+	WORD $0x6eb5e475 // fcmgt v21.4s, v3.4s, v21.4s
+	WORD $0x6eb4e474 // fcmgt v20.4s, v3.4s, v20.4s
+	WORD $0x6eb8e478 // fcmgt v24.4s, v3.4s, v24.4s
+	FMOVQ 432(R3), F23
+	VBSL V15.B16, V23.B16, V22.B16
+	VBSL V14.B16, V23.B16, V21.B16
+	VBSL V13.B16, V23.B16, V20.B16
+	VBSL V12.B16, V23.B16, V24.B16
+	WORD $0x4e24d5ef // fadd v15.4s, v15.4s, v4.4s
+	WORD $0x4e24d5ce // fadd v14.4s, v14.4s, v4.4s
+	WORD $0x4e24d5ad // fadd v13.4s, v13.4s, v4.4s
+	WORD $0x4e24d58c // fadd v12.4s, v12.4s, v4.4s
+	WORD $0x6ea1f9ef // fsqrt v15.4s, v15.4s
+	WORD $0x6ea1f9ce // fsqrt v14.4s, v14.4s
+	WORD $0x6ea1f9ad // fsqrt v13.4s, v13.4s
+	WORD $0x6ea1f98c // fsqrt v12.4s, v12.4s
+	WORD $0x4e25d5ef // fadd v15.4s, v15.4s, v5.4s
+	WORD $0x4e25d5ce // fadd v14.4s, v14.4s, v5.4s
+	WORD $0x4e25d5ad // fadd v13.4s, v13.4s, v5.4s
+	WORD $0x4e25d58c // fadd v12.4s, v12.4s, v5.4s
+	WORD $0x6e2ffe0f // fdiv v15.4s, v16.4s, v15.4s
+	WORD $0x6e2efe2e // fdiv v14.4s, v17.4s, v14.4s
+	WORD $0x6e2dfe4d // fdiv v13.4s, v18.4s, v13.4s
+	WORD $0x6e2cfe6c // fdiv v12.4s, v19.4s, v12.4s
+	FMOVQ 0(R7), F19
+	FMOVQ 16(R7), F18
+	FMOVQ 32(R7), F17
+	FMOVQ 48(R7), F16
+	WORD $0x6e33dcd3 // fmul v19.4s, v6.4s, v19.4s
+	WORD $0x6e32dcd2 // fmul v18.4s, v6.4s, v18.4s
+	WORD $0x6e31dcd1 // fmul v17.4s, v6.4s, v17.4s
+	WORD $0x6e30dcd0 // fmul v16.4s, v6.4s, v16.4s
+	WORD $0x4e2fd66f // fadd v15.4s, v19.4s, v15.4s
+	WORD $0x4e2ed64e // fadd v14.4s, v18.4s, v14.4s
+	WORD $0x4e2dd62d // fadd v13.4s, v17.4s, v13.4s
+	WORD $0x4e2cd60c // fadd v12.4s, v16.4s, v12.4s
+	FMOVQ 496(R3), F16
+	VAND V16.B16, V15.B16, V17.B16
+	VAND V16.B16, V14.B16, V18.B16
+	VAND V16.B16, V13.B16, V19.B16
+	VAND V16.B16, V12.B16, V23.B16
+	WORD $0x6eb1e471 // fcmgt v17.4s, v3.4s, v17.4s
+	WORD $0x6eb2e472 // fcmgt v18.4s, v3.4s, v18.4s
+	WORD $0x6eb3e473 // fcmgt v19.4s, v3.4s, v19.4s
+	WORD $0x6eb7e477 // fcmgt v23.4s, v3.4s, v23.4s
+	FMOVQ 432(R3), F16
+	VBSL V15.B16, V16.B16, V17.B16
+	VBSL V14.B16, V16.B16, V18.B16
+	VBSL V13.B16, V16.B16, V19.B16
+	VBSL V12.B16, V16.B16, V23.B16
+	WORD $0x6e2fdcef // fmul v15.4s, v7.4s, v15.4s
+	WORD $0x6e2edcee // fmul v14.4s, v7.4s, v14.4s
+	WORD $0x6e2ddced // fmul v13.4s, v7.4s, v13.4s
+	WORD $0x6e2cdcec // fmul v12.4s, v7.4s, v12.4s
+	WORD $0x4eafd50f // fsub v15.4s, v8.4s, v15.4s
+	WORD $0x4eaed52e // fsub v14.4s, v9.4s, v14.4s
+	WORD $0x4eadd54d // fsub v13.4s, v10.4s, v13.4s
+	WORD $0x4eacd56c // fsub v12.4s, v11.4s, v12.4s
+	FMOVQ F22, 0(R6)
+	FMOVQ F17, 0(R7)
 	FMOVQ F15, 0(R8)
-	FMOVQ F13, 16(R6)
-	FMOVQ F21, 16(R7)
-	FMOVQ F16, 16(R8)
-	FMOVQ F12, 32(R6)
-	FMOVQ F20, 32(R7)
-	FMOVQ F17, 32(R8)
-	FMOVQ F11, 48(R6)
-	FMOVQ F19, 48(R7)
-	FMOVQ F18, 48(R8)
+	FMOVQ F21, 16(R6)
+	FMOVQ F18, 16(R7)
+	FMOVQ F14, 16(R8)
+	FMOVQ F20, 32(R6)
+	FMOVQ F19, 32(R7)
+	FMOVQ F13, 32(R8)
+	FMOVQ F24, 48(R6)
+	FMOVQ F23, 48(R7)
+	FMOVQ F12, 48(R8)
 	ADD $64, R4
 	ADD $64, R5
 	ADD $64, R6
@@ -20044,27 +20272,37 @@ few:
 	BLT rest
 
 four:
-	FMOVQ 0(R4), F18
-	FMOVQ 0(R5), F19
-	WORD $0x6e32dc0b // fmul v11.4s, v0.4s, v18.4s
-	WORD $0x4e2bd66b // fadd v11.4s, v19.4s, v11.4s
-	WORD $0x6e2bdd73 // fmul v19.4s, v11.4s, v11.4s
-	FMOVQ 0(R6), F17
-	WORD $0x6e31dc31 // fmul v17.4s, v1.4s, v17.4s
-	WORD $0x6e33dc53 // fmul v19.4s, v2.4s, v19.4s
-	WORD $0x4e33d633 // fadd v19.4s, v17.4s, v19.4s
-	WORD $0x4e23d671 // fadd v17.4s, v19.4s, v3.4s
-	WORD $0x6ea1fa31 // fsqrt v17.4s, v17.4s
-	WORD $0x4e24d631 // fadd v17.4s, v17.4s, v4.4s
-	WORD $0x6e31fd71 // fdiv v17.4s, v11.4s, v17.4s
-	FMOVQ 0(R7), F11
-	WORD $0x6e2bdcab // fmul v11.4s, v5.4s, v11.4s
-	WORD $0x4e31d571 // fadd v17.4s, v11.4s, v17.4s
-	WORD $0x6e31dccb // fmul v11.4s, v6.4s, v17.4s
-	WORD $0x4eabd64b // fsub v11.4s, v18.4s, v11.4s
+	FMOVQ 0(R4), F12
+	FMOVQ 0(R5), F23
+	WORD $0x6e2cdc18 // fmul v24.4s, v0.4s, v12.4s
+	WORD $0x4e38d6f8 // fadd v24.4s, v23.4s, v24.4s
+	WORD $0x6e38df17 // fmul v23.4s, v24.4s, v24.4s
+	FMOVQ 0(R6), F13
+	WORD $0x6e2ddc2d // fmul v13.4s, v1.4s, v13.4s
+	WORD $0x6e37dc57 // fmul v23.4s, v2.4s, v23.4s
+	WORD $0x4e37d5b7 // fadd v23.4s, v13.4s, v23.4s
+	FMOVQ 496(R3), F13
+	VAND V13.B16, V23.B16, V19.B16
+	WORD $0x6eb3e473 // fcmgt v19.4s, v3.4s, v19.4s
+	FMOVQ 432(R3), F13
+	VBSL V23.B16, V13.B16, V19.B16
+	WORD $0x4e24d6f7 // fadd v23.4s, v23.4s, v4.4s
+	WORD $0x6ea1faf7 // fsqrt v23.4s, v23.4s
+	WORD $0x4e25d6f7 // fadd v23.4s, v23.4s, v5.4s
+	WORD $0x6e37ff17 // fdiv v23.4s, v24.4s, v23.4s
+	FMOVQ 0(R7), F24
+	WORD $0x6e38dcd8 // fmul v24.4s, v6.4s, v24.4s
+	WORD $0x4e37d717 // fadd v23.4s, v24.4s, v23.4s
+	FMOVQ 496(R3), F24
+	VAND V24.B16, V23.B16, V13.B16
+	WORD $0x6eade46d // fcmgt v13.4s, v3.4s, v13.4s
+	FMOVQ 432(R3), F24
+	VBSL V23.B16, V24.B16, V13.B16
+	WORD $0x6e37dcf7 // fmul v23.4s, v7.4s, v23.4s
+	WORD $0x4eb7d597 // fsub v23.4s, v12.4s, v23.4s
 	FMOVQ F19, 0(R6)
-	FMOVQ F17, 0(R7)
-	FMOVQ F11, 0(R8)
+	FMOVQ F13, 0(R7)
+	FMOVQ F23, 0(R8)
 	ADD $16, R4
 	ADD $16, R5
 	ADD $16, R6
@@ -20079,27 +20317,37 @@ rest:
 	BEQ done
 
 one:
-	FMOVS 0(R4), F11
-	FMOVS 0(R5), F17
-	WORD $0x6e2bdc13 // fmul v19.4s, v0.4s, v11.4s
-	WORD $0x4e33d633 // fadd v19.4s, v17.4s, v19.4s
-	WORD $0x6e33de71 // fmul v17.4s, v19.4s, v19.4s
-	FMOVS 0(R6), F18
-	WORD $0x6e32dc32 // fmul v18.4s, v1.4s, v18.4s
-	WORD $0x6e31dc51 // fmul v17.4s, v2.4s, v17.4s
-	WORD $0x4e31d651 // fadd v17.4s, v18.4s, v17.4s
-	WORD $0x4e23d632 // fadd v18.4s, v17.4s, v3.4s
-	WORD $0x6ea1fa52 // fsqrt v18.4s, v18.4s
-	WORD $0x4e24d652 // fadd v18.4s, v18.4s, v4.4s
-	WORD $0x6e32fe72 // fdiv v18.4s, v19.4s, v18.4s
+	FMOVS 0(R4), F23
+	FMOVS 0(R5), F13
+	WORD $0x6e37dc13 // fmul v19.4s, v0.4s, v23.4s
+	WORD $0x4e33d5b3 // fadd v19.4s, v13.4s, v19.4s
+	WORD $0x6e33de6d // fmul v13.4s, v19.4s, v19.4s
+	FMOVS 0(R6), F12
+	WORD $0x6e2cdc2c // fmul v12.4s, v1.4s, v12.4s
+	WORD $0x6e2ddc4d // fmul v13.4s, v2.4s, v13.4s
+	WORD $0x4e2dd58d // fadd v13.4s, v12.4s, v13.4s
+	FMOVQ 496(R3), F12
+	VAND V12.B16, V13.B16, V24.B16
+	WORD $0x6eb8e478 // fcmgt v24.4s, v3.4s, v24.4s
+	FMOVQ 432(R3), F12
+	VBSL V13.B16, V12.B16, V24.B16
+	WORD $0x4e24d5ad // fadd v13.4s, v13.4s, v4.4s
+	WORD $0x6ea1f9ad // fsqrt v13.4s, v13.4s
+	WORD $0x4e25d5ad // fadd v13.4s, v13.4s, v5.4s
+	WORD $0x6e2dfe6d // fdiv v13.4s, v19.4s, v13.4s
 	FMOVS 0(R7), F19
-	WORD $0x6e33dcb3 // fmul v19.4s, v5.4s, v19.4s
-	WORD $0x4e32d672 // fadd v18.4s, v19.4s, v18.4s
-	WORD $0x6e32dcd3 // fmul v19.4s, v6.4s, v18.4s
-	WORD $0x4eb3d573 // fsub v19.4s, v11.4s, v19.4s
-	FMOVS F17, 0(R6)
-	FMOVS F18, 0(R7)
-	FMOVS F19, 0(R8)
+	WORD $0x6e33dcd3 // fmul v19.4s, v6.4s, v19.4s
+	WORD $0x4e2dd66d // fadd v13.4s, v19.4s, v13.4s
+	FMOVQ 496(R3), F19
+	VAND V19.B16, V13.B16, V12.B16
+	WORD $0x6eace46c // fcmgt v12.4s, v3.4s, v12.4s
+	FMOVQ 432(R3), F19
+	VBSL V13.B16, V19.B16, V12.B16
+	WORD $0x6e2ddced // fmul v13.4s, v7.4s, v13.4s
+	WORD $0x4eadd6ed // fsub v13.4s, v23.4s, v13.4s
+	FMOVS F24, 0(R6)
+	FMOVS F12, 0(R7)
+	FMOVS F13, 0(R8)
 	ADD $4, R4
 	ADD $4, R5
 	ADD $4, R6
@@ -20127,7 +20375,473 @@ TEXT ·vecRMSPropC_neon(SB), NOSPLIT, $0-8
 	MOVD 24(R0), R6
 	FMOVS 112(R0), F2
 	VDUP V2.S[0], V2.S4
-	FMOVS 128(R0), F3
+	FMOVS 160(R0), F3
+	VDUP V3.S[0], V3.S4
+	FMOVS 128(R0), F4
+	VDUP V4.S[0], V4.S4
+	MOVD 32(R0), R7
+	FMOVS 120(R0), F5
+	VDUP V5.S[0], V5.S4
+	FMOVS 88(R0), F6
+	VDUP V6.S[0], V6.S4
+	MOVD 56(R0), R8
+	SUBS $8, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F7
+	FMOVQ 16(R4), F8
+	FMOVQ 0(R5), F9
+	FMOVQ 16(R5), F10
+	WORD $0x6e27dc0b // fmul v11.4s, v0.4s, v7.4s
+	WORD $0x6e28dc0c // fmul v12.4s, v0.4s, v8.4s
+	WORD $0x4e2bd52b // fadd v11.4s, v9.4s, v11.4s
+	WORD $0x4e2cd54c // fadd v12.4s, v10.4s, v12.4s
+	WORD $0x6e2bdd6a // fmul v10.4s, v11.4s, v11.4s
+	WORD $0x6e2cdd89 // fmul v9.4s, v12.4s, v12.4s
+	FMOVQ 0(R6), F13
+	FMOVQ 16(R6), F14
+	WORD $0x6e2ddc2d // fmul v13.4s, v1.4s, v13.4s
+	WORD $0x6e2edc2e // fmul v14.4s, v1.4s, v14.4s
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
+	WORD $0x4e2ad5aa // fadd v10.4s, v13.4s, v10.4s
+	WORD $0x4e29d5c9 // fadd v9.4s, v14.4s, v9.4s
+	FMOVQ 496(R3), F14
+	VAND V14.B16, V10.B16, V13.B16
+	VAND V14.B16, V9.B16, V15.B16
+	WORD $0x6eade46d // fcmgt v13.4s, v3.4s, v13.4s
+	WORD $0x6eafe46f // fcmgt v15.4s, v3.4s, v15.4s
+	FMOVQ 432(R3), F14
+	VBSL V10.B16, V14.B16, V13.B16
+	VBSL V9.B16, V14.B16, V15.B16
+	WORD $0x4e24d54a // fadd v10.4s, v10.4s, v4.4s
+	WORD $0x4e24d529 // fadd v9.4s, v9.4s, v4.4s
+	FMOVQ 0(R7), F14
+	FMOVQ 16(R7), F16
+	WORD $0x6e2edc2e // fmul v14.4s, v1.4s, v14.4s
+	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
+	WORD $0x6e2bdc51 // fmul v17.4s, v2.4s, v11.4s
+	WORD $0x6e2cdc52 // fmul v18.4s, v2.4s, v12.4s
+	WORD $0x4e31d5d1 // fadd v17.4s, v14.4s, v17.4s
+	WORD $0x4e32d612 // fadd v18.4s, v16.4s, v18.4s
+	FMOVQ 496(R3), F16
+	VAND V16.B16, V17.B16, V14.B16
+	VAND V16.B16, V18.B16, V19.B16
+	WORD $0x6eaee46e // fcmgt v14.4s, v3.4s, v14.4s
+	WORD $0x6eb3e473 // fcmgt v19.4s, v3.4s, v19.4s
+	FMOVQ 432(R3), F16
+	VBSL V17.B16, V16.B16, V14.B16
+	VBSL V18.B16, V16.B16, V19.B16
+	WORD $0x6e31de31 // fmul v17.4s, v17.4s, v17.4s
+	WORD $0x6e32de52 // fmul v18.4s, v18.4s, v18.4s
+	WORD $0x4eb1d551 // fsub v17.4s, v10.4s, v17.4s
+	WORD $0x4eb2d532 // fsub v18.4s, v9.4s, v18.4s
+	FMOVQ 432(R3), F9
+	WORD $0x6eb1e52a // fcmgt v10.4s, v9.4s, v17.4s
+	VBSL V17.B16, V9.B16, V10.B16
+	WORD $0x6eb2e531 // fcmgt v17.4s, v9.4s, v18.4s
+	VBSL V18.B16, V9.B16, V17.B16
+	WORD $0x6ea1f94a // fsqrt v10.4s, v10.4s
+	WORD $0x6ea1fa31 // fsqrt v17.4s, v17.4s
+	WORD $0x4e25d54a // fadd v10.4s, v10.4s, v5.4s
+	WORD $0x4e25d631 // fadd v17.4s, v17.4s, v5.4s
+	WORD $0x6e2afd6a // fdiv v10.4s, v11.4s, v10.4s
+	WORD $0x6e31fd91 // fdiv v17.4s, v12.4s, v17.4s
+	WORD $0x6e2adcca // fmul v10.4s, v6.4s, v10.4s
+	WORD $0x6e31dcd1 // fmul v17.4s, v6.4s, v17.4s
+	WORD $0x4eaad4ea // fsub v10.4s, v7.4s, v10.4s
+	WORD $0x4eb1d511 // fsub v17.4s, v8.4s, v17.4s
+	FMOVQ F13, 0(R6)
+	FMOVQ F14, 0(R7)
+	FMOVQ F10, 0(R8)
+	FMOVQ F15, 16(R6)
+	FMOVQ F19, 16(R7)
+	FMOVQ F17, 16(R8)
+	ADD $32, R4
+	ADD $32, R5
+	ADD $32, R6
+	ADD $32, R7
+	ADD $32, R8
+	ADD $8, R2
+	SUBS $8, R1
+	BGE abreast
+
+few:
+	ADD $8, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F17
+	FMOVQ 0(R5), F19
+	WORD $0x6e31dc0f // fmul v15.4s, v0.4s, v17.4s
+	WORD $0x4e2fd66f // fadd v15.4s, v19.4s, v15.4s
+	WORD $0x6e2fddf3 // fmul v19.4s, v15.4s, v15.4s
+	FMOVQ 0(R6), F10
+	WORD $0x6e2adc2a // fmul v10.4s, v1.4s, v10.4s
+	WORD $0x6e33dc53 // fmul v19.4s, v2.4s, v19.4s
+	WORD $0x4e33d553 // fadd v19.4s, v10.4s, v19.4s
+	FMOVQ 496(R3), F10
+	VAND V10.B16, V19.B16, V14.B16
+	WORD $0x6eaee46e // fcmgt v14.4s, v3.4s, v14.4s
+	FMOVQ 432(R3), F10
+	VBSL V19.B16, V10.B16, V14.B16
+	WORD $0x4e24d673 // fadd v19.4s, v19.4s, v4.4s
+	FMOVQ 0(R7), F10
+	WORD $0x6e2adc2a // fmul v10.4s, v1.4s, v10.4s
+	WORD $0x6e2fdc4d // fmul v13.4s, v2.4s, v15.4s
+	WORD $0x4e2dd54d // fadd v13.4s, v10.4s, v13.4s
+	FMOVQ 496(R3), F10
+	VAND V10.B16, V13.B16, V8.B16
+	WORD $0x6ea8e468 // fcmgt v8.4s, v3.4s, v8.4s
+	FMOVQ 432(R3), F10
+	VBSL V13.B16, V10.B16, V8.B16
+	WORD $0x6e2dddad // fmul v13.4s, v13.4s, v13.4s
+	WORD $0x4eadd66d // fsub v13.4s, v19.4s, v13.4s
+	FMOVQ 432(R3), F19
+	WORD $0x6eade66a // fcmgt v10.4s, v19.4s, v13.4s
+	VBSL V13.B16, V19.B16, V10.B16
+	WORD $0x6ea1f94a // fsqrt v10.4s, v10.4s
+	WORD $0x4e25d54a // fadd v10.4s, v10.4s, v5.4s
+	WORD $0x6e2afdea // fdiv v10.4s, v15.4s, v10.4s
+	WORD $0x6e2adcca // fmul v10.4s, v6.4s, v10.4s
+	WORD $0x4eaad62a // fsub v10.4s, v17.4s, v10.4s
+	FMOVQ F14, 0(R6)
+	FMOVQ F8, 0(R7)
+	FMOVQ F10, 0(R8)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F10
+	FMOVS 0(R5), F8
+	WORD $0x6e2adc0e // fmul v14.4s, v0.4s, v10.4s
+	WORD $0x4e2ed50e // fadd v14.4s, v8.4s, v14.4s
+	WORD $0x6e2eddc8 // fmul v8.4s, v14.4s, v14.4s
+	FMOVS 0(R6), F17
+	WORD $0x6e31dc31 // fmul v17.4s, v1.4s, v17.4s
+	WORD $0x6e28dc48 // fmul v8.4s, v2.4s, v8.4s
+	WORD $0x4e28d628 // fadd v8.4s, v17.4s, v8.4s
+	FMOVQ 496(R3), F17
+	VAND V17.B16, V8.B16, V15.B16
+	WORD $0x6eafe46f // fcmgt v15.4s, v3.4s, v15.4s
+	FMOVQ 432(R3), F17
+	VBSL V8.B16, V17.B16, V15.B16
+	WORD $0x4e24d508 // fadd v8.4s, v8.4s, v4.4s
+	FMOVS 0(R7), F17
+	WORD $0x6e31dc31 // fmul v17.4s, v1.4s, v17.4s
+	WORD $0x6e2edc53 // fmul v19.4s, v2.4s, v14.4s
+	WORD $0x4e33d633 // fadd v19.4s, v17.4s, v19.4s
+	FMOVQ 496(R3), F17
+	VAND V17.B16, V19.B16, V13.B16
+	WORD $0x6eade46d // fcmgt v13.4s, v3.4s, v13.4s
+	FMOVQ 432(R3), F17
+	VBSL V19.B16, V17.B16, V13.B16
+	WORD $0x6e33de73 // fmul v19.4s, v19.4s, v19.4s
+	WORD $0x4eb3d513 // fsub v19.4s, v8.4s, v19.4s
+	FMOVQ 432(R3), F8
+	WORD $0x6eb3e511 // fcmgt v17.4s, v8.4s, v19.4s
+	VBSL V19.B16, V8.B16, V17.B16
+	WORD $0x6ea1fa31 // fsqrt v17.4s, v17.4s
+	WORD $0x4e25d631 // fadd v17.4s, v17.4s, v5.4s
+	WORD $0x6e31fdd1 // fdiv v17.4s, v14.4s, v17.4s
+	WORD $0x6e31dcd1 // fmul v17.4s, v6.4s, v17.4s
+	WORD $0x4eb1d551 // fsub v17.4s, v10.4s, v17.4s
+	FMOVS F15, 0(R6)
+	FMOVS F13, 0(R7)
+	FMOVS F17, 0(R8)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecRMSPropCM_neon(p *vector)
+TEXT ·vecRMSPropCM_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 104(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 112(R0), F2
+	VDUP V2.S[0], V2.S4
+	FMOVS 160(R0), F3
+	VDUP V3.S[0], V3.S4
+	FMOVS 128(R0), F4
+	VDUP V4.S[0], V4.S4
+	MOVD 32(R0), R7
+	FMOVS 120(R0), F5
+	VDUP V5.S[0], V5.S4
+	FMOVS 136(R0), F6
+	VDUP V6.S[0], V6.S4
+	MOVD 40(R0), R8
+	FMOVS 88(R0), F7
+	VDUP V7.S[0], V7.S4
+	MOVD 56(R0), R9
+	SUBS $8, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F8
+	FMOVQ 16(R4), F9
+	FMOVQ 0(R5), F10
+	FMOVQ 16(R5), F11
+	WORD $0x6e28dc0c // fmul v12.4s, v0.4s, v8.4s
+	WORD $0x6e29dc0d // fmul v13.4s, v0.4s, v9.4s
+	WORD $0x4e2cd54c // fadd v12.4s, v10.4s, v12.4s
+	WORD $0x4e2dd56d // fadd v13.4s, v11.4s, v13.4s
+	WORD $0x6e2cdd8b // fmul v11.4s, v12.4s, v12.4s
+	WORD $0x6e2dddaa // fmul v10.4s, v13.4s, v13.4s
+	FMOVQ 0(R6), F14
+	FMOVQ 16(R6), F15
+	WORD $0x6e2edc2e // fmul v14.4s, v1.4s, v14.4s
+	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
+	WORD $0x6e2bdc4b // fmul v11.4s, v2.4s, v11.4s
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x4e2bd5cb // fadd v11.4s, v14.4s, v11.4s
+	WORD $0x4e2ad5ea // fadd v10.4s, v15.4s, v10.4s
+	FMOVQ 496(R3), F15
+	VAND V15.B16, V11.B16, V14.B16
+	VAND V15.B16, V10.B16, V16.B16
+	WORD $0x6eaee46e // fcmgt v14.4s, v3.4s, v14.4s
+	WORD $0x6eb0e470 // fcmgt v16.4s, v3.4s, v16.4s
+	FMOVQ 432(R3), F15
+	VBSL V11.B16, V15.B16, V14.B16
+	VBSL V10.B16, V15.B16, V16.B16
+	WORD $0x4e24d56b // fadd v11.4s, v11.4s, v4.4s
+	WORD $0x4e24d54a // fadd v10.4s, v10.4s, v4.4s
+	FMOVQ 0(R7), F15
+	FMOVQ 16(R7), F17
+	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
+	WORD $0x6e31dc31 // fmul v17.4s, v1.4s, v17.4s
+	WORD $0x6e2cdc52 // fmul v18.4s, v2.4s, v12.4s
+	WORD $0x6e2ddc53 // fmul v19.4s, v2.4s, v13.4s
+	WORD $0x4e32d5f2 // fadd v18.4s, v15.4s, v18.4s
+	WORD $0x4e33d633 // fadd v19.4s, v17.4s, v19.4s
+	FMOVQ 496(R3), F17
+	VAND V17.B16, V18.B16, V15.B16
+	VAND V17.B16, V19.B16, V20.B16
+	WORD $0x6eafe46f // fcmgt v15.4s, v3.4s, v15.4s
+	WORD $0x6eb4e474 // fcmgt v20.4s, v3.4s, v20.4s
+	FMOVQ 432(R3), F17
+	VBSL V18.B16, V17.B16, V15.B16
+	VBSL V19.B16, V17.B16, V20.B16
+	WORD $0x6e32de52 // fmul v18.4s, v18.4s, v18.4s
+	WORD $0x6e33de73 // fmul v19.4s, v19.4s, v19.4s
+	WORD $0x4eb2d572 // fsub v18.4s, v11.4s, v18.4s
+	WORD $0x4eb3d553 // fsub v19.4s, v10.4s, v19.4s
+	FMOVQ 432(R3), F10
+	WORD $0x6eb2e54b // fcmgt v11.4s, v10.4s, v18.4s
+	VBSL V18.B16, V10.B16, V11.B16
+	WORD $0x6eb3e552 // fcmgt v18.4s, v10.4s, v19.4s
+	VBSL V19.B16, V10.B16, V18.B16
+	WORD $0x6ea1f96b // fsqrt v11.4s, v11.4s
+	WORD $0x6ea1fa52 // fsqrt v18.4s, v18.4s
+	WORD $0x4e25d56b // fadd v11.4s, v11.4s, v5.4s
+	WORD $0x4e25d652 // fadd v18.4s, v18.4s, v5.4s
+	WORD $0x6e2bfd8b // fdiv v11.4s, v12.4s, v11.4s
+	WORD $0x6e32fdb2 // fdiv v18.4s, v13.4s, v18.4s
+	FMOVQ 0(R8), F13
+	FMOVQ 16(R8), F12
+	WORD $0x6e2ddccd // fmul v13.4s, v6.4s, v13.4s
+	WORD $0x6e2cdccc // fmul v12.4s, v6.4s, v12.4s
+	WORD $0x4e2bd5ab // fadd v11.4s, v13.4s, v11.4s
+	WORD $0x4e32d592 // fadd v18.4s, v12.4s, v18.4s
+	FMOVQ 496(R3), F12
+	VAND V12.B16, V11.B16, V13.B16
+	VAND V12.B16, V18.B16, V10.B16
+	WORD $0x6eade46d // fcmgt v13.4s, v3.4s, v13.4s
+	WORD $0x6eaae46a // fcmgt v10.4s, v3.4s, v10.4s
+	FMOVQ 432(R3), F12
+	VBSL V11.B16, V12.B16, V13.B16
+	VBSL V18.B16, V12.B16, V10.B16
+	WORD $0x6e2bdceb // fmul v11.4s, v7.4s, v11.4s
+	WORD $0x6e32dcf2 // fmul v18.4s, v7.4s, v18.4s
+	WORD $0x4eabd50b // fsub v11.4s, v8.4s, v11.4s
+	WORD $0x4eb2d532 // fsub v18.4s, v9.4s, v18.4s
+	FMOVQ F14, 0(R6)
+	FMOVQ F15, 0(R7)
+	FMOVQ F13, 0(R8)
+	FMOVQ F11, 0(R9)
+	FMOVQ F16, 16(R6)
+	FMOVQ F20, 16(R7)
+	FMOVQ F10, 16(R8)
+	FMOVQ F18, 16(R9)
+	ADD $32, R4
+	ADD $32, R5
+	ADD $32, R6
+	ADD $32, R7
+	ADD $32, R8
+	ADD $32, R9
+	ADD $8, R2
+	SUBS $8, R1
+	BGE abreast
+
+few:
+	ADD $8, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F18
+	FMOVQ 0(R5), F10
+	WORD $0x6e32dc14 // fmul v20.4s, v0.4s, v18.4s
+	WORD $0x4e34d554 // fadd v20.4s, v10.4s, v20.4s
+	WORD $0x6e34de8a // fmul v10.4s, v20.4s, v20.4s
+	FMOVQ 0(R6), F16
+	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x4e2ad60a // fadd v10.4s, v16.4s, v10.4s
+	FMOVQ 496(R3), F16
+	VAND V16.B16, V10.B16, V11.B16
+	WORD $0x6eabe46b // fcmgt v11.4s, v3.4s, v11.4s
+	FMOVQ 432(R3), F16
+	VBSL V10.B16, V16.B16, V11.B16
+	WORD $0x4e24d54a // fadd v10.4s, v10.4s, v4.4s
+	FMOVQ 0(R7), F16
+	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
+	WORD $0x6e34dc4d // fmul v13.4s, v2.4s, v20.4s
+	WORD $0x4e2dd60d // fadd v13.4s, v16.4s, v13.4s
+	FMOVQ 496(R3), F16
+	VAND V16.B16, V13.B16, V15.B16
+	WORD $0x6eafe46f // fcmgt v15.4s, v3.4s, v15.4s
+	FMOVQ 432(R3), F16
+	VBSL V13.B16, V16.B16, V15.B16
+	WORD $0x6e2dddad // fmul v13.4s, v13.4s, v13.4s
+	WORD $0x4eadd54d // fsub v13.4s, v10.4s, v13.4s
+	FMOVQ 432(R3), F10
+	WORD $0x6eade550 // fcmgt v16.4s, v10.4s, v13.4s
+	VBSL V13.B16, V10.B16, V16.B16
+	WORD $0x6ea1fa10 // fsqrt v16.4s, v16.4s
+	WORD $0x4e25d610 // fadd v16.4s, v16.4s, v5.4s
+	WORD $0x6e30fe90 // fdiv v16.4s, v20.4s, v16.4s
+	FMOVQ 0(R8), F20
+	WORD $0x6e34dcd4 // fmul v20.4s, v6.4s, v20.4s
+	WORD $0x4e30d690 // fadd v16.4s, v20.4s, v16.4s
+	FMOVQ 496(R3), F20
+	VAND V20.B16, V16.B16, V10.B16
+	WORD $0x6eaae46a // fcmgt v10.4s, v3.4s, v10.4s
+	FMOVQ 432(R3), F20
+	VBSL V16.B16, V20.B16, V10.B16
+	WORD $0x6e30dcf0 // fmul v16.4s, v7.4s, v16.4s
+	WORD $0x4eb0d650 // fsub v16.4s, v18.4s, v16.4s
+	FMOVQ F11, 0(R6)
+	FMOVQ F15, 0(R7)
+	FMOVQ F10, 0(R8)
+	FMOVQ F16, 0(R9)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $16, R7
+	ADD $16, R8
+	ADD $16, R9
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F16
+	FMOVS 0(R5), F10
+	WORD $0x6e30dc0f // fmul v15.4s, v0.4s, v16.4s
+	WORD $0x4e2fd54f // fadd v15.4s, v10.4s, v15.4s
+	WORD $0x6e2fddea // fmul v10.4s, v15.4s, v15.4s
+	FMOVS 0(R6), F11
+	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
+	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
+	WORD $0x4e2ad56a // fadd v10.4s, v11.4s, v10.4s
+	FMOVQ 496(R3), F11
+	VAND V11.B16, V10.B16, V18.B16
+	WORD $0x6eb2e472 // fcmgt v18.4s, v3.4s, v18.4s
+	FMOVQ 432(R3), F11
+	VBSL V10.B16, V11.B16, V18.B16
+	WORD $0x4e24d54a // fadd v10.4s, v10.4s, v4.4s
+	FMOVS 0(R7), F11
+	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
+	WORD $0x6e2fdc54 // fmul v20.4s, v2.4s, v15.4s
+	WORD $0x4e34d574 // fadd v20.4s, v11.4s, v20.4s
+	FMOVQ 496(R3), F11
+	VAND V11.B16, V20.B16, V13.B16
+	WORD $0x6eade46d // fcmgt v13.4s, v3.4s, v13.4s
+	FMOVQ 432(R3), F11
+	VBSL V20.B16, V11.B16, V13.B16
+	WORD $0x6e34de94 // fmul v20.4s, v20.4s, v20.4s
+	WORD $0x4eb4d554 // fsub v20.4s, v10.4s, v20.4s
+	FMOVQ 432(R3), F10
+	WORD $0x6eb4e54b // fcmgt v11.4s, v10.4s, v20.4s
+	VBSL V20.B16, V10.B16, V11.B16
+	WORD $0x6ea1f96b // fsqrt v11.4s, v11.4s
+	WORD $0x4e25d56b // fadd v11.4s, v11.4s, v5.4s
+	WORD $0x6e2bfdeb // fdiv v11.4s, v15.4s, v11.4s
+	FMOVS 0(R8), F15
+	WORD $0x6e2fdccf // fmul v15.4s, v6.4s, v15.4s
+	WORD $0x4e2bd5eb // fadd v11.4s, v15.4s, v11.4s
+	FMOVQ 496(R3), F15
+	VAND V15.B16, V11.B16, V10.B16
+	WORD $0x6eaae46a // fcmgt v10.4s, v3.4s, v10.4s
+	FMOVQ 432(R3), F15
+	VBSL V11.B16, V15.B16, V10.B16
+	WORD $0x6e2bdceb // fmul v11.4s, v7.4s, v11.4s
+	WORD $0x4eabd60b // fsub v11.4s, v16.4s, v11.4s
+	FMOVS F18, 0(R6)
+	FMOVS F13, 0(R7)
+	FMOVS F10, 0(R8)
+	FMOVS F11, 0(R9)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $4, R7
+	ADD $4, R8
+	ADD $4, R9
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecAdadelta_neon(p *vector)
+TEXT ·vecAdadelta_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	FMOVS 96(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 104(R0), F1
+	VDUP V1.S[0], V1.S4
+	MOVD 24(R0), R6
+	FMOVS 112(R0), F2
+	VDUP V2.S[0], V2.S4
+	FMOVS 160(R0), F3
 	VDUP V3.S[0], V3.S4
 	MOVD 32(R0), R7
 	FMOVS 120(R0), F4
@@ -20157,233 +20871,57 @@ abreast:
 	WORD $0x6e28dc48 // fmul v8.4s, v2.4s, v8.4s
 	WORD $0x4e29d589 // fadd v9.4s, v12.4s, v9.4s
 	WORD $0x4e28d5a8 // fadd v8.4s, v13.4s, v8.4s
-	WORD $0x4e23d52d // fadd v13.4s, v9.4s, v3.4s
-	WORD $0x4e23d50c // fadd v12.4s, v8.4s, v3.4s
-	FMOVQ 0(R7), F14
+	FMOVQ 496(R3), F13
+	VAND V13.B16, V9.B16, V12.B16
+	VAND V13.B16, V8.B16, V14.B16
+	WORD $0x6eace46c // fcmgt v12.4s, v3.4s, v12.4s
+	WORD $0x6eaee46e // fcmgt v14.4s, v3.4s, v14.4s
+	FMOVQ 432(R3), F13
+	VBSL V9.B16, V13.B16, V12.B16
+	VBSL V8.B16, V13.B16, V14.B16
+	FMOVQ 0(R7), F13
 	FMOVQ 16(R7), F15
-	WORD $0x6e2edc2e // fmul v14.4s, v1.4s, v14.4s
-	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
-	WORD $0x6e2adc50 // fmul v16.4s, v2.4s, v10.4s
-	WORD $0x6e2bdc51 // fmul v17.4s, v2.4s, v11.4s
-	WORD $0x4e30d5d0 // fadd v16.4s, v14.4s, v16.4s
-	WORD $0x4e31d5f1 // fadd v17.4s, v15.4s, v17.4s
-	WORD $0x6e30de0f // fmul v15.4s, v16.4s, v16.4s
-	WORD $0x6e31de2e // fmul v14.4s, v17.4s, v17.4s
-	WORD $0x4eafd5af // fsub v15.4s, v13.4s, v15.4s
-	WORD $0x4eaed58e // fsub v14.4s, v12.4s, v14.4s
-	FMOVQ 432(R3), F12
-	WORD $0x6eafe58d // fcmgt v13.4s, v12.4s, v15.4s
-	VBSL V15.B16, V12.B16, V13.B16
-	WORD $0x6eaee58f // fcmgt v15.4s, v12.4s, v14.4s
-	VBSL V14.B16, V12.B16, V15.B16
-	WORD $0x6ea1f9ad // fsqrt v13.4s, v13.4s
-	WORD $0x6ea1f9ef // fsqrt v15.4s, v15.4s
-	WORD $0x4e24d5ad // fadd v13.4s, v13.4s, v4.4s
-	WORD $0x4e24d5ef // fadd v15.4s, v15.4s, v4.4s
-	WORD $0x6e2dfd4d // fdiv v13.4s, v10.4s, v13.4s
-	WORD $0x6e2ffd6f // fdiv v15.4s, v11.4s, v15.4s
-	WORD $0x6e2ddcad // fmul v13.4s, v5.4s, v13.4s
-	WORD $0x6e2fdcaf // fmul v15.4s, v5.4s, v15.4s
-	WORD $0x4eadd4cd // fsub v13.4s, v6.4s, v13.4s
-	WORD $0x4eafd4ef // fsub v15.4s, v7.4s, v15.4s
-	FMOVQ F9, 0(R6)
-	FMOVQ F16, 0(R7)
-	FMOVQ F13, 0(R8)
-	FMOVQ F8, 16(R6)
-	FMOVQ F17, 16(R7)
-	FMOVQ F15, 16(R8)
-	ADD $32, R4
-	ADD $32, R5
-	ADD $32, R6
-	ADD $32, R7
-	ADD $32, R8
-	ADD $8, R2
-	SUBS $8, R1
-	BGE abreast
-
-few:
-	ADD $8, R1
-	SUBS $4, R1
-	BLT rest
-
-four:
-	FMOVQ 0(R4), F15
-	FMOVQ 0(R5), F17
-	WORD $0x6e2fdc08 // fmul v8.4s, v0.4s, v15.4s
-	WORD $0x4e28d628 // fadd v8.4s, v17.4s, v8.4s
-	WORD $0x6e28dd11 // fmul v17.4s, v8.4s, v8.4s
-	FMOVQ 0(R6), F13
+	WORD $0x4e24d5b0 // fadd v16.4s, v13.4s, v4.4s
+	WORD $0x4e24d5f1 // fadd v17.4s, v15.4s, v4.4s
+	WORD $0x4e24d529 // fadd v9.4s, v9.4s, v4.4s
+	WORD $0x4e24d508 // fadd v8.4s, v8.4s, v4.4s
+	WORD $0x6e29fe09 // fdiv v9.4s, v16.4s, v9.4s
+	WORD $0x6e28fe28 // fdiv v8.4s, v17.4s, v8.4s
+	WORD $0x6ea1f929 // fsqrt v9.4s, v9.4s
+	WORD $0x6ea1f908 // fsqrt v8.4s, v8.4s
+	WORD $0x6e29dd49 // fmul v9.4s, v10.4s, v9.4s
+	WORD $0x6e28dd68 // fmul v8.4s, v11.4s, v8.4s
+	WORD $0x6e29dd2b // fmul v11.4s, v9.4s, v9.4s
+	WORD $0x6e28dd0a // fmul v10.4s, v8.4s, v8.4s
 	WORD $0x6e2ddc2d // fmul v13.4s, v1.4s, v13.4s
-	WORD $0x6e31dc51 // fmul v17.4s, v2.4s, v17.4s
-	WORD $0x4e31d5b1 // fadd v17.4s, v13.4s, v17.4s
-	WORD $0x4e23d62d // fadd v13.4s, v17.4s, v3.4s
-	FMOVQ 0(R7), F16
-	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
-	WORD $0x6e28dc49 // fmul v9.4s, v2.4s, v8.4s
-	WORD $0x4e29d609 // fadd v9.4s, v16.4s, v9.4s
-	WORD $0x6e29dd30 // fmul v16.4s, v9.4s, v9.4s
-	WORD $0x4eb0d5b0 // fsub v16.4s, v13.4s, v16.4s
-	FMOVQ 432(R3), F13
-	WORD $0x6eb0e5a7 // fcmgt v7.4s, v13.4s, v16.4s
-	VBSL V16.B16, V13.B16, V7.B16
-	WORD $0x6ea1f8e7 // fsqrt v7.4s, v7.4s
-	WORD $0x4e24d4e7 // fadd v7.4s, v7.4s, v4.4s
-	WORD $0x6e27fd07 // fdiv v7.4s, v8.4s, v7.4s
-	WORD $0x6e27dca7 // fmul v7.4s, v5.4s, v7.4s
-	WORD $0x4ea7d5e7 // fsub v7.4s, v15.4s, v7.4s
-	FMOVQ F17, 0(R6)
-	FMOVQ F9, 0(R7)
-	FMOVQ F7, 0(R8)
-	ADD $16, R4
-	ADD $16, R5
-	ADD $16, R6
-	ADD $16, R7
-	ADD $16, R8
-	ADD $4, R2
-	SUBS $4, R1
-	BGE four
-
-rest:
-	ADDS $4, R1
-	BEQ done
-
-one:
-	FMOVS 0(R4), F7
-	FMOVS 0(R5), F9
-	WORD $0x6e27dc11 // fmul v17.4s, v0.4s, v7.4s
-	WORD $0x4e31d531 // fadd v17.4s, v9.4s, v17.4s
-	WORD $0x6e31de29 // fmul v9.4s, v17.4s, v17.4s
-	FMOVS 0(R6), F15
 	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
-	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
-	WORD $0x4e29d5e9 // fadd v9.4s, v15.4s, v9.4s
-	WORD $0x4e23d52f // fadd v15.4s, v9.4s, v3.4s
-	FMOVS 0(R7), F8
-	WORD $0x6e28dc28 // fmul v8.4s, v1.4s, v8.4s
-	WORD $0x6e31dc4d // fmul v13.4s, v2.4s, v17.4s
-	WORD $0x4e2dd50d // fadd v13.4s, v8.4s, v13.4s
-	WORD $0x6e2ddda8 // fmul v8.4s, v13.4s, v13.4s
-	WORD $0x4ea8d5e8 // fsub v8.4s, v15.4s, v8.4s
-	FMOVQ 432(R3), F15
-	WORD $0x6ea8e5f0 // fcmgt v16.4s, v15.4s, v8.4s
-	VBSL V8.B16, V15.B16, V16.B16
-	WORD $0x6ea1fa10 // fsqrt v16.4s, v16.4s
-	WORD $0x4e24d610 // fadd v16.4s, v16.4s, v4.4s
-	WORD $0x6e30fe30 // fdiv v16.4s, v17.4s, v16.4s
-	WORD $0x6e30dcb0 // fmul v16.4s, v5.4s, v16.4s
-	WORD $0x4eb0d4f0 // fsub v16.4s, v7.4s, v16.4s
-	FMOVS F9, 0(R6)
-	FMOVS F13, 0(R7)
-	FMOVS F16, 0(R8)
-	ADD $4, R4
-	ADD $4, R5
-	ADD $4, R6
-	ADD $4, R7
-	ADD $4, R8
-	ADD $1, R2
-	SUBS $1, R1
-	BNE one
-
-done:
-	RET
-
-// func vecRMSPropCM_neon(p *vector)
-TEXT ·vecRMSPropCM_neon(SB), NOSPLIT, $0-8
-	MOVD p+0(FP), R0
-	MOVD 0(R0), R1
-	MOVD $constants_vec<>(SB), R3
-	MOVD $0, R2
-	MOVD 8(R0), R4
-	MOVD 16(R0), R5
-	FMOVS 96(R0), F0
-	VDUP V0.S[0], V0.S4
-	FMOVS 104(R0), F1
-	VDUP V1.S[0], V1.S4
-	MOVD 24(R0), R6
-	FMOVS 112(R0), F2
-	VDUP V2.S[0], V2.S4
-	FMOVS 128(R0), F3
-	VDUP V3.S[0], V3.S4
-	MOVD 32(R0), R7
-	FMOVS 120(R0), F4
-	VDUP V4.S[0], V4.S4
-	FMOVS 136(R0), F5
-	VDUP V5.S[0], V5.S4
-	MOVD 40(R0), R8
-	FMOVS 88(R0), F6
-	VDUP V6.S[0], V6.S4
-	MOVD 56(R0), R9
-	SUBS $8, R1
-	BLT few
-
-abreast:
-	FMOVQ 0(R4), F7
-	FMOVQ 16(R4), F8
-	FMOVQ 0(R5), F9
-	FMOVQ 16(R5), F10
-	WORD $0x6e27dc0b // fmul v11.4s, v0.4s, v7.4s
-	WORD $0x6e28dc0c // fmul v12.4s, v0.4s, v8.4s
-	WORD $0x4e2bd52b // fadd v11.4s, v9.4s, v11.4s
-	WORD $0x4e2cd54c // fadd v12.4s, v10.4s, v12.4s
-	WORD $0x6e2bdd6a // fmul v10.4s, v11.4s, v11.4s
-	WORD $0x6e2cdd89 // fmul v9.4s, v12.4s, v12.4s
-	FMOVQ 0(R6), F13
-	FMOVQ 16(R6), F14
-	WORD $0x6e2ddc2d // fmul v13.4s, v1.4s, v13.4s
-	WORD $0x6e2edc2e // fmul v14.4s, v1.4s, v14.4s
+	WORD $0x6e2bdc4b // fmul v11.4s, v2.4s, v11.4s
 	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
-	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
-	WORD $0x4e2ad5aa // fadd v10.4s, v13.4s, v10.4s
-	WORD $0x4e29d5c9 // fadd v9.4s, v14.4s, v9.4s
-	WORD $0x4e23d54e // fadd v14.4s, v10.4s, v3.4s
-	WORD $0x4e23d52d // fadd v13.4s, v9.4s, v3.4s
-	FMOVQ 0(R7), F15
-	FMOVQ 16(R7), F16
-	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
-	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
-	WORD $0x6e2bdc51 // fmul v17.4s, v2.4s, v11.4s
-	WORD $0x6e2cdc52 // fmul v18.4s, v2.4s, v12.4s
-	WORD $0x4e31d5f1 // fadd v17.4s, v15.4s, v17.4s
-	WORD $0x4e32d612 // fadd v18.4s, v16.4s, v18.4s
-	WORD $0x6e31de30 // fmul v16.4s, v17.4s, v17.4s
-	WORD $0x6e32de4f // fmul v15.4s, v18.4s, v18.4s
-	WORD $0x4eb0d5d0 // fsub v16.4s, v14.4s, v16.4s
-	WORD $0x4eafd5af // fsub v15.4s, v13.4s, v15.4s
-	FMOVQ 432(R3), F13
-	WORD $0x6eb0e5ae // fcmgt v14.4s, v13.4s, v16.4s
-	VBSL V16.B16, V13.B16, V14.B16
-	WORD $0x6eafe5b0 // fcmgt v16.4s, v13.4s, v15.4s
-	VBSL V15.B16, V13.B16, V16.B16
-	WORD $0x6ea1f9ce // fsqrt v14.4s, v14.4s
-	WORD $0x6ea1fa10 // fsqrt v16.4s, v16.4s
-	WORD $0x4e24d5ce // fadd v14.4s, v14.4s, v4.4s
-	WORD $0x4e24d610 // fadd v16.4s, v16.4s, v4.4s
-	WORD $0x6e2efd6e // fdiv v14.4s, v11.4s, v14.4s
-	WORD $0x6e30fd90 // fdiv v16.4s, v12.4s, v16.4s
-	FMOVQ 0(R8), F12
-	FMOVQ 16(R8), F11
-	WORD $0x6e2cdcac // fmul v12.4s, v5.4s, v12.4s
-	WORD $0x6e2bdcab // fmul v11.4s, v5.4s, v11.4s
-	WORD $0x4e2ed58e // fadd v14.4s, v12.4s, v14.4s
-	WORD $0x4e30d570 // fadd v16.4s, v11.4s, v16.4s
-	WORD $0x6e2edccb // fmul v11.4s, v6.4s, v14.4s
-	WORD $0x6e30dccc // fmul v12.4s, v6.4s, v16.4s
-	WORD $0x4eabd4eb // fsub v11.4s, v7.4s, v11.4s
-	WORD $0x4eacd50c // fsub v12.4s, v8.4s, v12.4s
-	FMOVQ F10, 0(R6)
-	FMOVQ F17, 0(R7)
-	FMOVQ F14, 0(R8)
-	FMOVQ F11, 0(R9)
-	FMOVQ F9, 16(R6)
-	FMOVQ F18, 16(R7)
-	FMOVQ F16, 16(R8)
-	FMOVQ F12, 16(R9)
+	WORD $0x4e2bd5ab // fadd v11.4s, v13.4s, v11.4s
+	WORD $0x4e2ad5ea // fadd v10.4s, v15.4s, v10.4s
+	FMOVQ 496(R3), F15
+	VAND V15.B16, V11.B16, V13.B16
+	VAND V15.B16, V10.B16, V17.B16
+	WORD $0x6eade46d // fcmgt v13.4s, v3.4s, v13.4s
+	WORD $0x6eb1e471 // fcmgt v17.4s, v3.4s, v17.4s
+	FMOVQ 432(R3), F15
+	VBSL V11.B16, V15.B16, V13.B16
+	VBSL V10.B16, V15.B16, V17.B16
+	WORD $0x6e29dca9 // fmul v9.4s, v5.4s, v9.4s
+	WORD $0x6e28dca8 // fmul v8.4s, v5.4s, v8.4s
+	WORD $0x4ea9d4c9 // fsub v9.4s, v6.4s, v9.4s
+	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
+	FMOVQ F12, 0(R6)
+	FMOVQ F13, 0(R7)
+	FMOVQ F9, 0(R8)
+	FMOVQ F14, 16(R6)
+	FMOVQ F17, 16(R7)
+	FMOVQ F8, 16(R8)
 	ADD $32, R4
 	ADD $32, R5
 	ADD $32, R6
 	ADD $32, R7
 	ADD $32, R8
-	ADD $32, R9
 	ADD $8, R2
 	SUBS $8, R1
 	BGE abreast
@@ -20394,208 +20932,40 @@ few:
 	BLT rest
 
 four:
-	FMOVQ 0(R4), F12
-	FMOVQ 0(R5), F16
-	WORD $0x6e2cdc12 // fmul v18.4s, v0.4s, v12.4s
-	WORD $0x4e32d612 // fadd v18.4s, v16.4s, v18.4s
-	WORD $0x6e32de50 // fmul v16.4s, v18.4s, v18.4s
-	FMOVQ 0(R6), F9
-	WORD $0x6e29dc29 // fmul v9.4s, v1.4s, v9.4s
-	WORD $0x6e30dc50 // fmul v16.4s, v2.4s, v16.4s
-	WORD $0x4e30d530 // fadd v16.4s, v9.4s, v16.4s
-	WORD $0x4e23d609 // fadd v9.4s, v16.4s, v3.4s
-	FMOVQ 0(R7), F11
-	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
-	WORD $0x6e32dc4e // fmul v14.4s, v2.4s, v18.4s
-	WORD $0x4e2ed56e // fadd v14.4s, v11.4s, v14.4s
-	WORD $0x6e2eddcb // fmul v11.4s, v14.4s, v14.4s
-	WORD $0x4eabd52b // fsub v11.4s, v9.4s, v11.4s
-	FMOVQ 432(R3), F9
-	WORD $0x6eabe531 // fcmgt v17.4s, v9.4s, v11.4s
-	VBSL V11.B16, V9.B16, V17.B16
-	WORD $0x6ea1fa31 // fsqrt v17.4s, v17.4s
-	WORD $0x4e24d631 // fadd v17.4s, v17.4s, v4.4s
-	WORD $0x6e31fe51 // fdiv v17.4s, v18.4s, v17.4s
-	FMOVQ 0(R8), F18
-	WORD $0x6e32dcb2 // fmul v18.4s, v5.4s, v18.4s
-	WORD $0x4e31d651 // fadd v17.4s, v18.4s, v17.4s
-	WORD $0x6e31dcd2 // fmul v18.4s, v6.4s, v17.4s
-	WORD $0x4eb2d592 // fsub v18.4s, v12.4s, v18.4s
-	FMOVQ F16, 0(R6)
-	FMOVQ F14, 0(R7)
-	FMOVQ F17, 0(R8)
-	FMOVQ F18, 0(R9)
-	ADD $16, R4
-	ADD $16, R5
-	ADD $16, R6
-	ADD $16, R7
-	ADD $16, R8
-	ADD $16, R9
-	ADD $4, R2
-	SUBS $4, R1
-	BGE four
-
-rest:
-	ADDS $4, R1
-	BEQ done
-
-one:
-	FMOVS 0(R4), F18
-	FMOVS 0(R5), F17
-	WORD $0x6e32dc0e // fmul v14.4s, v0.4s, v18.4s
+	FMOVQ 0(R4), F8
+	FMOVQ 0(R5), F17
+	WORD $0x6e28dc0e // fmul v14.4s, v0.4s, v8.4s
 	WORD $0x4e2ed62e // fadd v14.4s, v17.4s, v14.4s
 	WORD $0x6e2eddd1 // fmul v17.4s, v14.4s, v14.4s
-	FMOVS 0(R6), F16
-	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
+	FMOVQ 0(R6), F9
+	WORD $0x6e29dc29 // fmul v9.4s, v1.4s, v9.4s
 	WORD $0x6e31dc51 // fmul v17.4s, v2.4s, v17.4s
-	WORD $0x4e31d611 // fadd v17.4s, v16.4s, v17.4s
-	WORD $0x4e23d630 // fadd v16.4s, v17.4s, v3.4s
-	FMOVS 0(R7), F12
-	WORD $0x6e2cdc2c // fmul v12.4s, v1.4s, v12.4s
-	WORD $0x6e2edc49 // fmul v9.4s, v2.4s, v14.4s
-	WORD $0x4e29d589 // fadd v9.4s, v12.4s, v9.4s
-	WORD $0x6e29dd2c // fmul v12.4s, v9.4s, v9.4s
-	WORD $0x4eacd60c // fsub v12.4s, v16.4s, v12.4s
-	FMOVQ 432(R3), F16
-	WORD $0x6eace60b // fcmgt v11.4s, v16.4s, v12.4s
-	VBSL V12.B16, V16.B16, V11.B16
-	WORD $0x6ea1f96b // fsqrt v11.4s, v11.4s
-	WORD $0x4e24d56b // fadd v11.4s, v11.4s, v4.4s
-	WORD $0x6e2bfdcb // fdiv v11.4s, v14.4s, v11.4s
-	FMOVS 0(R8), F14
-	WORD $0x6e2edcae // fmul v14.4s, v5.4s, v14.4s
-	WORD $0x4e2bd5cb // fadd v11.4s, v14.4s, v11.4s
-	WORD $0x6e2bdcce // fmul v14.4s, v6.4s, v11.4s
-	WORD $0x4eaed64e // fsub v14.4s, v18.4s, v14.4s
-	FMOVS F17, 0(R6)
-	FMOVS F9, 0(R7)
-	FMOVS F11, 0(R8)
-	FMOVS F14, 0(R9)
-	ADD $4, R4
-	ADD $4, R5
-	ADD $4, R6
-	ADD $4, R7
-	ADD $4, R8
-	ADD $4, R9
-	ADD $1, R2
-	SUBS $1, R1
-	BNE one
-
-done:
-	RET
-
-// func vecAdadelta_neon(p *vector)
-TEXT ·vecAdadelta_neon(SB), NOSPLIT, $0-8
-	MOVD p+0(FP), R0
-	MOVD 0(R0), R1
-	MOVD $constants_vec<>(SB), R3
-	MOVD $0, R2
-	MOVD 8(R0), R4
-	MOVD 16(R0), R5
-	FMOVS 96(R0), F0
-	VDUP V0.S[0], V0.S4
-	FMOVS 104(R0), F1
-	VDUP V1.S[0], V1.S4
-	MOVD 24(R0), R6
-	FMOVS 112(R0), F2
-	VDUP V2.S[0], V2.S4
-	MOVD 32(R0), R7
-	FMOVS 120(R0), F3
-	VDUP V3.S[0], V3.S4
-	FMOVS 88(R0), F4
-	VDUP V4.S[0], V4.S4
-	MOVD 56(R0), R8
-	SUBS $8, R1
-	BLT few
-
-abreast:
-	FMOVQ 0(R4), F5
-	FMOVQ 16(R4), F6
-	FMOVQ 0(R5), F7
-	FMOVQ 16(R5), F8
-	WORD $0x6e25dc09 // fmul v9.4s, v0.4s, v5.4s
-	WORD $0x6e26dc0a // fmul v10.4s, v0.4s, v6.4s
-	WORD $0x4e29d4e9 // fadd v9.4s, v7.4s, v9.4s
-	WORD $0x4e2ad50a // fadd v10.4s, v8.4s, v10.4s
-	WORD $0x6e29dd28 // fmul v8.4s, v9.4s, v9.4s
-	WORD $0x6e2add47 // fmul v7.4s, v10.4s, v10.4s
-	FMOVQ 0(R6), F11
-	FMOVQ 16(R6), F12
-	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
-	WORD $0x6e2cdc2c // fmul v12.4s, v1.4s, v12.4s
-	WORD $0x6e28dc48 // fmul v8.4s, v2.4s, v8.4s
-	WORD $0x6e27dc47 // fmul v7.4s, v2.4s, v7.4s
-	WORD $0x4e28d568 // fadd v8.4s, v11.4s, v8.4s
-	WORD $0x4e27d587 // fadd v7.4s, v12.4s, v7.4s
-	FMOVQ 0(R7), F12
-	FMOVQ 16(R7), F11
-	WORD $0x4e23d58d // fadd v13.4s, v12.4s, v3.4s
-	WORD $0x4e23d56e // fadd v14.4s, v11.4s, v3.4s
-	WORD $0x4e23d50f // fadd v15.4s, v8.4s, v3.4s
-	WORD $0x4e23d4f0 // fadd v16.4s, v7.4s, v3.4s
-	WORD $0x6e2ffdaf // fdiv v15.4s, v13.4s, v15.4s
-	WORD $0x6e30fdd0 // fdiv v16.4s, v14.4s, v16.4s
-	WORD $0x6ea1f9ef // fsqrt v15.4s, v15.4s
-	WORD $0x6ea1fa10 // fsqrt v16.4s, v16.4s
-	WORD $0x6e2fdd2f // fmul v15.4s, v9.4s, v15.4s
-	WORD $0x6e30dd50 // fmul v16.4s, v10.4s, v16.4s
-	WORD $0x6e2fddea // fmul v10.4s, v15.4s, v15.4s
-	WORD $0x6e30de09 // fmul v9.4s, v16.4s, v16.4s
-	WORD $0x6e2cdc2c // fmul v12.4s, v1.4s, v12.4s
-	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
-	WORD $0x6e2adc4a // fmul v10.4s, v2.4s, v10.4s
-	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
-	WORD $0x4e2ad58a // fadd v10.4s, v12.4s, v10.4s
-	WORD $0x4e29d569 // fadd v9.4s, v11.4s, v9.4s
-	WORD $0x6e2fdc8f // fmul v15.4s, v4.4s, v15.4s
-	WORD $0x6e30dc90 // fmul v16.4s, v4.4s, v16.4s
-	WORD $0x4eafd4af // fsub v15.4s, v5.4s, v15.4s
-	WORD $0x4eb0d4d0 // fsub v16.4s, v6.4s, v16.4s
-	FMOVQ F8, 0(R6)
-	FMOVQ F10, 0(R7)
-	FMOVQ F15, 0(R8)
-	FMOVQ F7, 16(R6)
-	FMOVQ F9, 16(R7)
-	FMOVQ F16, 16(R8)
-	ADD $32, R4
-	ADD $32, R5
-	ADD $32, R6
-	ADD $32, R7
-	ADD $32, R8
-	ADD $8, R2
-	SUBS $8, R1
-	BGE abreast
-
-few:
-	ADD $8, R1
-	SUBS $4, R1
-	BLT rest
-
-four:
-	FMOVQ 0(R4), F16
-	FMOVQ 0(R5), F9
-	WORD $0x6e30dc07 // fmul v7.4s, v0.4s, v16.4s
-	WORD $0x4e27d527 // fadd v7.4s, v9.4s, v7.4s
-	WORD $0x6e27dce9 // fmul v9.4s, v7.4s, v7.4s
-	FMOVQ 0(R6), F15
-	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
-	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
-	WORD $0x4e29d5e9 // fadd v9.4s, v15.4s, v9.4s
-	FMOVQ 0(R7), F15
-	WORD $0x4e23d5ea // fadd v10.4s, v15.4s, v3.4s
-	WORD $0x4e23d528 // fadd v8.4s, v9.4s, v3.4s
-	WORD $0x6e28fd48 // fdiv v8.4s, v10.4s, v8.4s
-	WORD $0x6ea1f908 // fsqrt v8.4s, v8.4s
-	WORD $0x6e28dce8 // fmul v8.4s, v7.4s, v8.4s
-	WORD $0x6e28dd07 // fmul v7.4s, v8.4s, v8.4s
-	WORD $0x6e2fdc2f // fmul v15.4s, v1.4s, v15.4s
-	WORD $0x6e27dc47 // fmul v7.4s, v2.4s, v7.4s
-	WORD $0x4e27d5e7 // fadd v7.4s, v15.4s, v7.4s
-	WORD $0x6e28dc88 // fmul v8.4s, v4.4s, v8.4s
-	WORD $0x4ea8d608 // fsub v8.4s, v16.4s, v8.4s
-	FMOVQ F9, 0(R6)
-	FMOVQ F7, 0(R7)
-	FMOVQ F8, 0(R8)
+	WORD $0x4e31d531 // fadd v17.4s, v9.4s, v17.4s
+	FMOVQ 496(R3), F9
+	VAND V9.B16, V17.B16, V13.B16
+	WORD $0x6eade46d // fcmgt v13.4s, v3.4s, v13.4s
+	FMOVQ 432(R3), F9
+	VBSL V17.B16, V9.B16, V13.B16
+	FMOVQ 0(R7), F9
+	WORD $0x4e24d52c // fadd v12.4s, v9.4s, v4.4s
+	WORD $0x4e24d631 // fadd v17.4s, v17.4s, v4.4s
+	WORD $0x6e31fd91 // fdiv v17.4s, v12.4s, v17.4s
+	WORD $0x6ea1fa31 // fsqrt v17.4s, v17.4s
+	WORD $0x6e31ddd1 // fmul v17.4s, v14.4s, v17.4s
+	WORD $0x6e31de2e // fmul v14.4s, v17.4s, v17.4s
+	WORD $0x6e29dc29 // fmul v9.4s, v1.4s, v9.4s
+	WORD $0x6e2edc4e // fmul v14.4s, v2.4s, v14.4s
+	WORD $0x4e2ed52e // fadd v14.4s, v9.4s, v14.4s
+	FMOVQ 496(R3), F9
+	VAND V9.B16, V14.B16, V12.B16
+	WORD $0x6eace46c // fcmgt v12.4s, v3.4s, v12.4s
+	FMOVQ 432(R3), F9
+	VBSL V14.B16, V9.B16, V12.B16
+	WORD $0x6e31dcb1 // fmul v17.4s, v5.4s, v17.4s
+	WORD $0x4eb1d511 // fsub v17.4s, v8.4s, v17.4s
+	FMOVQ F13, 0(R6)
+	FMOVQ F12, 0(R7)
+	FMOVQ F17, 0(R8)
 	ADD $16, R4
 	ADD $16, R5
 	ADD $16, R6
@@ -20610,30 +20980,40 @@ rest:
 	BEQ done
 
 one:
-	FMOVS 0(R4), F8
-	FMOVS 0(R5), F7
-	WORD $0x6e28dc09 // fmul v9.4s, v0.4s, v8.4s
-	WORD $0x4e29d4e9 // fadd v9.4s, v7.4s, v9.4s
-	WORD $0x6e29dd27 // fmul v7.4s, v9.4s, v9.4s
-	FMOVS 0(R6), F16
-	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
-	WORD $0x6e27dc47 // fmul v7.4s, v2.4s, v7.4s
-	WORD $0x4e27d607 // fadd v7.4s, v16.4s, v7.4s
-	FMOVS 0(R7), F16
-	WORD $0x4e23d60f // fadd v15.4s, v16.4s, v3.4s
-	WORD $0x4e23d4ea // fadd v10.4s, v7.4s, v3.4s
-	WORD $0x6e2afdea // fdiv v10.4s, v15.4s, v10.4s
-	WORD $0x6ea1f94a // fsqrt v10.4s, v10.4s
-	WORD $0x6e2add2a // fmul v10.4s, v9.4s, v10.4s
-	WORD $0x6e2add49 // fmul v9.4s, v10.4s, v10.4s
-	WORD $0x6e30dc30 // fmul v16.4s, v1.4s, v16.4s
-	WORD $0x6e29dc49 // fmul v9.4s, v2.4s, v9.4s
-	WORD $0x4e29d609 // fadd v9.4s, v16.4s, v9.4s
-	WORD $0x6e2adc8a // fmul v10.4s, v4.4s, v10.4s
-	WORD $0x4eaad50a // fsub v10.4s, v8.4s, v10.4s
-	FMOVS F7, 0(R6)
-	FMOVS F9, 0(R7)
-	FMOVS F10, 0(R8)
+	FMOVS 0(R4), F17
+	FMOVS 0(R5), F12
+	WORD $0x6e31dc0d // fmul v13.4s, v0.4s, v17.4s
+	WORD $0x4e2dd58d // fadd v13.4s, v12.4s, v13.4s
+	WORD $0x6e2dddac // fmul v12.4s, v13.4s, v13.4s
+	FMOVS 0(R6), F8
+	WORD $0x6e28dc28 // fmul v8.4s, v1.4s, v8.4s
+	WORD $0x6e2cdc4c // fmul v12.4s, v2.4s, v12.4s
+	WORD $0x4e2cd50c // fadd v12.4s, v8.4s, v12.4s
+	FMOVQ 496(R3), F8
+	VAND V8.B16, V12.B16, V9.B16
+	WORD $0x6ea9e469 // fcmgt v9.4s, v3.4s, v9.4s
+	FMOVQ 432(R3), F8
+	VBSL V12.B16, V8.B16, V9.B16
+	FMOVS 0(R7), F8
+	WORD $0x4e24d50e // fadd v14.4s, v8.4s, v4.4s
+	WORD $0x4e24d58c // fadd v12.4s, v12.4s, v4.4s
+	WORD $0x6e2cfdcc // fdiv v12.4s, v14.4s, v12.4s
+	WORD $0x6ea1f98c // fsqrt v12.4s, v12.4s
+	WORD $0x6e2cddac // fmul v12.4s, v13.4s, v12.4s
+	WORD $0x6e2cdd8d // fmul v13.4s, v12.4s, v12.4s
+	WORD $0x6e28dc28 // fmul v8.4s, v1.4s, v8.4s
+	WORD $0x6e2ddc4d // fmul v13.4s, v2.4s, v13.4s
+	WORD $0x4e2dd50d // fadd v13.4s, v8.4s, v13.4s
+	FMOVQ 496(R3), F8
+	VAND V8.B16, V13.B16, V14.B16
+	WORD $0x6eaee46e // fcmgt v14.4s, v3.4s, v14.4s
+	FMOVQ 432(R3), F8
+	VBSL V13.B16, V8.B16, V14.B16
+	WORD $0x6e2cdcac // fmul v12.4s, v5.4s, v12.4s
+	WORD $0x4eacd62c // fsub v12.4s, v17.4s, v12.4s
+	FMOVS F9, 0(R6)
+	FMOVS F14, 0(R7)
+	FMOVS F12, 0(R8)
 	ADD $4, R4
 	ADD $4, R5
 	ADD $4, R6

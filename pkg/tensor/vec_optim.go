@@ -1,5 +1,21 @@
 package tensor
 
+// StateFloor is the usual value of the field Floor in the steps of the optimizers. An optimizer stores 0 in its state
+// instead of any number whose magnitude is below Floor. The current update still uses that number. A Floor of 0 keeps all
+// numbers.
+//
+// Without a floor, the momentum of a weight that gets no gradient, as behind a dead ReLU, decays into the subnormal range.
+// It stays there, because 0.9 times the smallest numbers rounds back to them. Intel's processors compute with subnormal
+// numbers in microcode, which slows down every later step. The floor lies well above that range, so that the product of
+// the momentum and a learning rate is normal too.
+const StateFloor = 0x1p-110
+
+// Flush sets the elements of x to 0 whose magnitude is below floor.
+func (e *Engine) Flush(x []float32, floor float32) {
+	e.args(x, x).s9 = bits(floor)
+	e.each(e.k.opFlush)
+}
+
 // SGDStep holds the hyperparameters for one update of stochastic gradient descent:
 //
 //	g += Decay*w
@@ -10,6 +26,7 @@ package tensor
 type SGDStep struct {
 	LR, Momentum, Decay float32
 	Nesterov            bool
+	Floor               float32 // See StateFloor.
 }
 
 // SGD updates the weights w and the momentum buffer v from the gradient g. It does not modify g, and ignores v if
@@ -20,6 +37,7 @@ func (e *Engine) SGD(w, v, g []float32, s SGDStep) {
 	op := e.k.opSGD
 	a := e.args(w, w, g)
 	a.s0, a.s1, a.s2 = bits(s.LR), bits(s.Decay), bits(s.Momentum)
+	a.s9 = bits(s.Floor)
 	if s.Momentum != 0 {
 		need("SGD", "v", len(v), len(w))
 		apart("SGD", v[:len(w)], w, g)
@@ -43,6 +61,7 @@ func (e *Engine) SGD(w, v, g []float32, s SGDStep) {
 // Shrink is 1 for Adam, and 1 - LR*decay for AdamW.
 type AdamStep struct {
 	Decay, Beta1, Rest1, Beta2, Rest2, Shrink, Step, Root, Epsilon float32
+	Floor                                                          float32 // See StateFloor.
 }
 
 // Adam updates the weights w and the moment estimates m and v from the gradient g. It does not modify g.
@@ -62,6 +81,7 @@ func (e *Engine) Adam(w, m, v, g []float32, s AdamStep) {
 func (s *AdamStep) set(a *vector) {
 	a.s0, a.s1, a.s2, a.s3, a.s4 = bits(s.Decay), bits(s.Beta1), bits(s.Rest1), bits(s.Beta2), bits(s.Rest2)
 	a.s5, a.s6, a.s7, a.s8 = bits(s.Shrink), bits(s.Step), bits(s.Root), bits(s.Epsilon)
+	a.s9 = bits(s.Floor)
 }
 
 // RMSPropStep holds the coefficients for one update of RMSprop. With Rho and Rest set to 1, it describes an update of
@@ -75,6 +95,7 @@ func (s *AdamStep) set(a *vector) {
 type RMSPropStep struct {
 	LR, Decay, Rho, Rest, Epsilon, Initial, Momentum float32
 	Centred                                          bool
+	Floor                                            float32 // See StateFloor.
 }
 
 // RMSProp updates the weights w and the squared-gradient average v from the gradient g. It also updates mean if
@@ -90,7 +111,7 @@ func (e *Engine) RMSProp(w, v, mean, m, g []float32, s RMSPropStep) {
 	a.s0, a.s1 = bits(s.LR), bits(s.Decay)
 	a.s2, a.s3 = bits(s.Rho), bits(s.Rest)
 	a.s4, a.s5 = bits(s.Epsilon), bits(s.Initial)
-	a.s6 = bits(s.Momentum)
+	a.s6, a.s9 = bits(s.Momentum), bits(s.Floor)
 
 	switch {
 	case s.Centred && s.Momentum > 0:
@@ -123,6 +144,7 @@ func optionalSlot(op, name string, slot []float32, n int, used bool) []float32 {
 //	w -= LR*d
 type AdadeltaStep struct {
 	LR, Decay, Rho, Rest, Epsilon float32
+	Floor                         float32 // See StateFloor.
 }
 
 // Adadelta updates the weights w and the running averages v and u from the gradient g. It does not modify g.
@@ -134,6 +156,6 @@ func (e *Engine) Adadelta(w, v, u, g []float32, s AdadeltaStep) {
 	a := e.args(w, w, g, v, u)
 	a.s0, a.s1 = bits(s.LR), bits(s.Decay)
 	a.s2, a.s3 = bits(s.Rho), bits(s.Rest)
-	a.s4 = bits(s.Epsilon)
+	a.s4, a.s9 = bits(s.Epsilon), bits(s.Floor)
 	e.each(e.k.opAdadelta)
 }

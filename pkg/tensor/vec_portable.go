@@ -2235,6 +2235,7 @@ func vecMomentum(v *vector) {
 	s1 := math.Float32frombits(uint32(v.s1))
 	s2 := math.Float32frombits(uint32(v.s2))
 	z := unsafe.Slice((*float32)(v.z), v.n)
+	s9 := math.Float32frombits(uint32(v.s9))
 	q := unsafe.Slice((*float32)(v.q), v.n)
 	p := unsafe.Slice((*float32)(v.p), v.n)
 	for i := range v.n {
@@ -2245,10 +2246,18 @@ func vecMomentum(v *vector) {
 		v7 := z[i]
 		v8 := float32(s2 * v7)
 		v9 := v8 + v5
-		v10 := float32(s0 * v9)
-		v11 := v0 - v10
-		q[i] = v9
-		p[i] = v11
+		v10 := math.Float32bits(v9)
+		v12 := v10 & 0x7fffffff
+		v13 := math.Float32frombits(v12)
+		v15 := v13 < s9
+		v17 := float32(v9)
+		if v15 {
+			v17 = 0
+		}
+		v18 := float32(s0 * v9)
+		v19 := v0 - v18
+		q[i] = v17
+		p[i] = v19
 	}
 }
 
@@ -2260,6 +2269,7 @@ func vecNesterov(v *vector) {
 	s1 := math.Float32frombits(uint32(v.s1))
 	s2 := math.Float32frombits(uint32(v.s2))
 	z := unsafe.Slice((*float32)(v.z), v.n)
+	s9 := math.Float32frombits(uint32(v.s9))
 	q := unsafe.Slice((*float32)(v.q), v.n)
 	p := unsafe.Slice((*float32)(v.p), v.n)
 	for i := range v.n {
@@ -2270,12 +2280,20 @@ func vecNesterov(v *vector) {
 		v7 := z[i]
 		v8 := float32(s2 * v7)
 		v9 := v8 + v5
-		v10 := float32(s2 * v9)
-		v11 := v5 + v10
-		v12 := float32(s0 * v11)
-		v13 := v0 - v12
-		q[i] = v9
-		p[i] = v13
+		v10 := math.Float32bits(v9)
+		v12 := v10 & 0x7fffffff
+		v13 := math.Float32frombits(v12)
+		v15 := v13 < s9
+		v17 := float32(v9)
+		if v15 {
+			v17 = 0
+		}
+		v18 := float32(s2 * v9)
+		v19 := v5 + v18
+		v20 := float32(s0 * v19)
+		v21 := v0 - v20
+		q[i] = v17
+		p[i] = v21
 	}
 }
 
@@ -2294,6 +2312,7 @@ func vecAdam(v *vector) {
 	s8 := math.Float32frombits(uint32(v.s8))
 	s5 := math.Float32frombits(uint32(v.s5))
 	s6 := math.Float32frombits(uint32(v.s6))
+	s9 := math.Float32frombits(uint32(v.s9))
 	p := unsafe.Slice((*float32)(v.p), v.n)
 	q := unsafe.Slice((*float32)(v.q), v.n)
 	r := unsafe.Slice((*float32)(v.r), v.n)
@@ -2318,9 +2337,44 @@ func vecAdam(v *vector) {
 		v26 := float32(s6 * v10)
 		v27 := v26 / v22
 		v28 := v24 - v27
+		v29 := math.Float32bits(v10)
+		v31 := v29 & 0x7fffffff
+		v32 := math.Float32frombits(v31)
+		v34 := v32 < s9
+		v36 := float32(v10)
+		if v34 {
+			v36 = 0
+		}
+		v37 := math.Float32bits(v17)
+		v38 := v37 & 0x7fffffff
+		v39 := math.Float32frombits(v38)
+		v40 := v39 < s9
+		v41 := float32(v17)
+		if v40 {
+			v41 = 0
+		}
 		p[i] = v28
-		q[i] = v10
-		r[i] = v17
+		q[i] = v36
+		r[i] = v41
+	}
+}
+
+// vecFlush is p = 0 if |x| < s9, else x.
+func vecFlush(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s9 := math.Float32frombits(uint32(v.s9))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := math.Float32bits(v0)
+		v3 := v1 & 0x7fffffff
+		v4 := math.Float32frombits(v3)
+		v6 := v4 < s9
+		v8 := float32(v0)
+		if v6 {
+			v8 = 0
+		}
+		p[i] = v8
 	}
 }
 
@@ -3690,6 +3744,7 @@ func vecRMSProp(v *vector) {
 	s2 := math.Float32frombits(uint32(v.s2))
 	z := unsafe.Slice((*float32)(v.z), v.n)
 	s3 := math.Float32frombits(uint32(v.s3))
+	s9 := math.Float32frombits(uint32(v.s9))
 	s5 := math.Float32frombits(uint32(v.s5))
 	s4 := math.Float32frombits(uint32(v.s4))
 	s0 := math.Float32frombits(uint32(v.s0))
@@ -3704,14 +3759,22 @@ func vecRMSProp(v *vector) {
 		v8 := float32(s2 * v7)
 		v10 := float32(s3 * v5)
 		v11 := v8 + v10
-		v13 := v11 + s5
-		v14 := sqrt32(v13)
-		v16 := v14 + s4
-		v17 := v4 / v16
-		v19 := float32(s0 * v17)
-		v20 := v0 - v19
-		z[i] = v11
-		p[i] = v20
+		v12 := math.Float32bits(v11)
+		v14 := v12 & 0x7fffffff
+		v15 := math.Float32frombits(v14)
+		v17 := v15 < s9
+		v19 := float32(v11)
+		if v17 {
+			v19 = 0
+		}
+		v21 := v11 + s5
+		v22 := sqrt32(v21)
+		v24 := v22 + s4
+		v25 := v4 / v24
+		v27 := float32(s0 * v25)
+		v28 := v0 - v27
+		z[i] = v19
+		p[i] = v28
 	}
 }
 
@@ -3723,6 +3786,7 @@ func vecRMSPropM(v *vector) {
 	s2 := math.Float32frombits(uint32(v.s2))
 	z := unsafe.Slice((*float32)(v.z), v.n)
 	s3 := math.Float32frombits(uint32(v.s3))
+	s9 := math.Float32frombits(uint32(v.s9))
 	s5 := math.Float32frombits(uint32(v.s5))
 	s4 := math.Float32frombits(uint32(v.s4))
 	s6 := math.Float32frombits(uint32(v.s6))
@@ -3739,18 +3803,34 @@ func vecRMSPropM(v *vector) {
 		v8 := float32(s2 * v7)
 		v10 := float32(s3 * v5)
 		v11 := v8 + v10
-		v13 := v11 + s5
-		v14 := sqrt32(v13)
-		v16 := v14 + s4
-		v17 := v4 / v16
-		v19 := a[i]
-		v20 := float32(s6 * v19)
-		v21 := v20 + v17
-		v23 := float32(s0 * v21)
-		v24 := v0 - v23
-		z[i] = v11
-		a[i] = v21
-		p[i] = v24
+		v12 := math.Float32bits(v11)
+		v14 := v12 & 0x7fffffff
+		v15 := math.Float32frombits(v14)
+		v17 := v15 < s9
+		v19 := float32(v11)
+		if v17 {
+			v19 = 0
+		}
+		v21 := v11 + s5
+		v22 := sqrt32(v21)
+		v24 := v22 + s4
+		v25 := v4 / v24
+		v27 := a[i]
+		v28 := float32(s6 * v27)
+		v29 := v28 + v25
+		v30 := math.Float32bits(v29)
+		v31 := v30 & 0x7fffffff
+		v32 := math.Float32frombits(v31)
+		v33 := v32 < s9
+		v34 := float32(v29)
+		if v33 {
+			v34 = 0
+		}
+		v36 := float32(s0 * v29)
+		v37 := v0 - v36
+		z[i] = v19
+		a[i] = v34
+		p[i] = v37
 	}
 }
 
@@ -3762,6 +3842,7 @@ func vecRMSPropC(v *vector) {
 	s2 := math.Float32frombits(uint32(v.s2))
 	z := unsafe.Slice((*float32)(v.z), v.n)
 	s3 := math.Float32frombits(uint32(v.s3))
+	s9 := math.Float32frombits(uint32(v.s9))
 	s5 := math.Float32frombits(uint32(v.s5))
 	u := unsafe.Slice((*float32)(v.u), v.n)
 	s4 := math.Float32frombits(uint32(v.s4))
@@ -3777,22 +3858,38 @@ func vecRMSPropC(v *vector) {
 		v8 := float32(s2 * v7)
 		v10 := float32(s3 * v5)
 		v11 := v8 + v10
-		v13 := v11 + s5
-		v14 := u[i]
-		v15 := float32(s2 * v14)
-		v16 := float32(s3 * v4)
-		v17 := v15 + v16
-		v19 := float32(v17 * v17)
-		v20 := v13 - v19
-		v21 := max32(0, v20)
-		v22 := sqrt32(v21)
-		v24 := v22 + s4
-		v25 := v4 / v24
-		v27 := float32(s0 * v25)
-		v28 := v0 - v27
-		z[i] = v11
-		u[i] = v17
-		p[i] = v28
+		v12 := math.Float32bits(v11)
+		v14 := v12 & 0x7fffffff
+		v15 := math.Float32frombits(v14)
+		v17 := v15 < s9
+		v19 := float32(v11)
+		if v17 {
+			v19 = 0
+		}
+		v21 := v11 + s5
+		v22 := u[i]
+		v23 := float32(s2 * v22)
+		v24 := float32(s3 * v4)
+		v25 := v23 + v24
+		v26 := math.Float32bits(v25)
+		v27 := v26 & 0x7fffffff
+		v28 := math.Float32frombits(v27)
+		v29 := v28 < s9
+		v30 := float32(v25)
+		if v29 {
+			v30 = 0
+		}
+		v31 := float32(v25 * v25)
+		v32 := v21 - v31
+		v33 := max32(0, v32)
+		v34 := sqrt32(v33)
+		v36 := v34 + s4
+		v37 := v4 / v36
+		v39 := float32(s0 * v37)
+		v40 := v0 - v39
+		z[i] = v19
+		u[i] = v30
+		p[i] = v40
 	}
 }
 
@@ -3804,6 +3901,7 @@ func vecRMSPropCM(v *vector) {
 	s2 := math.Float32frombits(uint32(v.s2))
 	z := unsafe.Slice((*float32)(v.z), v.n)
 	s3 := math.Float32frombits(uint32(v.s3))
+	s9 := math.Float32frombits(uint32(v.s9))
 	s5 := math.Float32frombits(uint32(v.s5))
 	u := unsafe.Slice((*float32)(v.u), v.n)
 	s4 := math.Float32frombits(uint32(v.s4))
@@ -3821,26 +3919,50 @@ func vecRMSPropCM(v *vector) {
 		v8 := float32(s2 * v7)
 		v10 := float32(s3 * v5)
 		v11 := v8 + v10
-		v13 := v11 + s5
-		v14 := u[i]
-		v15 := float32(s2 * v14)
-		v16 := float32(s3 * v4)
-		v17 := v15 + v16
-		v19 := float32(v17 * v17)
-		v20 := v13 - v19
-		v21 := max32(0, v20)
-		v22 := sqrt32(v21)
-		v24 := v22 + s4
-		v25 := v4 / v24
-		v27 := a[i]
-		v28 := float32(s6 * v27)
-		v29 := v28 + v25
-		v31 := float32(s0 * v29)
-		v32 := v0 - v31
-		z[i] = v11
-		u[i] = v17
-		a[i] = v29
-		p[i] = v32
+		v12 := math.Float32bits(v11)
+		v14 := v12 & 0x7fffffff
+		v15 := math.Float32frombits(v14)
+		v17 := v15 < s9
+		v19 := float32(v11)
+		if v17 {
+			v19 = 0
+		}
+		v21 := v11 + s5
+		v22 := u[i]
+		v23 := float32(s2 * v22)
+		v24 := float32(s3 * v4)
+		v25 := v23 + v24
+		v26 := math.Float32bits(v25)
+		v27 := v26 & 0x7fffffff
+		v28 := math.Float32frombits(v27)
+		v29 := v28 < s9
+		v30 := float32(v25)
+		if v29 {
+			v30 = 0
+		}
+		v31 := float32(v25 * v25)
+		v32 := v21 - v31
+		v33 := max32(0, v32)
+		v34 := sqrt32(v33)
+		v36 := v34 + s4
+		v37 := v4 / v36
+		v39 := a[i]
+		v40 := float32(s6 * v39)
+		v41 := v40 + v37
+		v42 := math.Float32bits(v41)
+		v43 := v42 & 0x7fffffff
+		v44 := math.Float32frombits(v43)
+		v45 := v44 < s9
+		v46 := float32(v41)
+		if v45 {
+			v46 = 0
+		}
+		v48 := float32(s0 * v41)
+		v49 := v0 - v48
+		z[i] = v19
+		u[i] = v30
+		a[i] = v46
+		p[i] = v49
 	}
 }
 
@@ -3852,6 +3974,7 @@ func vecAdadelta(v *vector) {
 	s2 := math.Float32frombits(uint32(v.s2))
 	z := unsafe.Slice((*float32)(v.z), v.n)
 	s3 := math.Float32frombits(uint32(v.s3))
+	s9 := math.Float32frombits(uint32(v.s9))
 	u := unsafe.Slice((*float32)(v.u), v.n)
 	s4 := math.Float32frombits(uint32(v.s4))
 	s0 := math.Float32frombits(uint32(v.s0))
@@ -3866,21 +3989,37 @@ func vecAdadelta(v *vector) {
 		v8 := float32(s2 * v7)
 		v10 := float32(s3 * v5)
 		v11 := v8 + v10
-		v12 := u[i]
-		v14 := v12 + s4
-		v15 := v11 + s4
-		v16 := v14 / v15
-		v17 := sqrt32(v16)
-		v18 := float32(v4 * v17)
-		v19 := float32(v18 * v18)
-		v20 := float32(s2 * v12)
-		v21 := float32(s3 * v19)
-		v22 := v20 + v21
-		v24 := float32(s0 * v18)
-		v25 := v0 - v24
-		z[i] = v11
-		u[i] = v22
-		p[i] = v25
+		v12 := math.Float32bits(v11)
+		v14 := v12 & 0x7fffffff
+		v15 := math.Float32frombits(v14)
+		v17 := v15 < s9
+		v19 := float32(v11)
+		if v17 {
+			v19 = 0
+		}
+		v20 := u[i]
+		v22 := v20 + s4
+		v23 := v11 + s4
+		v24 := v22 / v23
+		v25 := sqrt32(v24)
+		v26 := float32(v4 * v25)
+		v27 := float32(v26 * v26)
+		v28 := float32(s2 * v20)
+		v29 := float32(s3 * v27)
+		v30 := v28 + v29
+		v31 := math.Float32bits(v30)
+		v32 := v31 & 0x7fffffff
+		v33 := math.Float32frombits(v32)
+		v34 := v33 < s9
+		v35 := float32(v30)
+		if v34 {
+			v35 = 0
+		}
+		v37 := float32(s0 * v26)
+		v38 := v0 - v37
+		z[i] = v19
+		u[i] = v35
+		p[i] = v38
 	}
 }
 
@@ -4148,6 +4287,7 @@ type vectors struct {
 	opMomentum          func(*vector)     // g = y + s1*x; q = s2*z + g; p = x - s0*q
 	opNesterov          func(*vector)     // g = y + s1*x; q = s2*z + g; p = x - s0*(g + s2*q)
 	opAdam              func(*vector)     // g = y + s0*x; q = s1*z + s2*g; r = s3*u + s4*g²; p = s5*x - s6*q/(sqrt(r)*s7 + s8)
+	opFlush             func(*vector)     // p = 0 if |x| < s9, else x
 	opKeep              func(*vector)     // p = s1 if the 24 high bits of x, as a number in [0, 1), are below s0, else 0
 	opUniform           func(*vector)     // p = s0*u + s1, rounded once, with u in [0, 1) from the 24 high bits of x
 	opMaxPool           func(*vector)     // p = the greatest of x[2i], x[2i+1], y[2i], y[2i+1]; q = its place: s0 + 2i for x, + s1 for y
@@ -4348,6 +4488,7 @@ func vectors_portable() vectors {
 		opMomentum:        vecMomentum,
 		opNesterov:        vecNesterov,
 		opAdam:            vecAdam,
+		opFlush:           vecFlush,
 		opKeep:            vecKeep,
 		opUniform:         vecUniform,
 		opMaxPool:         vecMaxPool,

@@ -24,6 +24,7 @@ type Spec struct {
 	Tested, InTurns, Exact, Int8, Mixed  bool
 	Int8OnlyInTraining, Int8Taps         bool
 	OutlierChannels, SkipUnreadPositions bool
+	FlushState                           bool
 	Prefix                               []int32
 }
 

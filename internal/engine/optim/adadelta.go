@@ -23,6 +23,6 @@ func (Adadelta) Moments() Moments { return Moments{First: -1, Second: 0} }
 
 // Update implements Rule.
 func (o Adadelta) Update(u *Update) {
-	step := tensor.AdadeltaStep{LR: u.LR, Decay: u.decay(o.Decay), Rho: o.Rho, Rest: o.Rest, Epsilon: o.Epsilon}
+	step := tensor.AdadeltaStep{LR: u.LR, Decay: u.decay(o.Decay), Rho: o.Rho, Rest: o.Rest, Epsilon: o.Epsilon, Floor: u.Floor}
 	u.Engine.Adadelta(u.W, u.Slots[0], u.Slots[1], u.G, step)
 }

@@ -48,7 +48,7 @@ func (o Adam) step(u *Update) tensor.AdamStep {
 	}
 	s := tensor.AdamStep{Decay: float32(o.Decay * u.Decay), Shrink: 1, Epsilon: float32(o.Epsilon),
 		Beta1: float32(o.Beta1), Rest1: float32(1 - o.Beta1), Beta2: float32(o.Beta2), Rest2: float32(1 - o.Beta2),
-		Step: float32(step), Root: float32(1 / root)}
+		Step: float32(step), Root: float32(1 / root), Floor: u.Floor}
 	if o.Decoupled {
 		s.Decay, s.Shrink = 0, 1-float32(u.LR*s.Decay)
 	}

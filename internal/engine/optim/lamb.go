@@ -33,6 +33,9 @@ func (o LAMB) Update(u *Update) {
 		d := float32(float32(math.Sqrt(float64(v[i])))*root) + eps
 		r[i] = float32(m[i]*scale)/d + float32(decay*u.W[i])
 	}
+	u.Engine.Flush(m, u.Floor)
+	u.Engine.Flush(v, u.Floor)
+
 	ratio := 1.0
 	if weight, move := math.Sqrt(u.Engine.SumSquares(u.W)), math.Sqrt(u.Engine.SumSquares(r)); weight > 0 && move > 0 {
 		ratio = weight / move

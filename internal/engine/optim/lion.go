@@ -33,4 +33,5 @@ func (o Lion) Update(u *Update) {
 		u.W[i] = w - float32(u.LR*move)
 		m[i] = float32(o.Beta2*m[i]) + float32(o.Rest2*g)
 	}
+	u.Engine.Flush(m, u.Floor)
 }

@@ -36,6 +36,7 @@ func (o Muon) Nesterov(u *Update) {
 func (o Muon) Update(u *Update) {
 	u.Engine.Scale(u.Slots[0], float32(o.Momentum))
 	u.Engine.Axpy(u.Slots[0], float32(1-o.Momentum), u.G)
+	u.Engine.Flush(u.Slots[0], u.Floor)
 	u.Engine.Scale(u.W, 1-float32(u.LR*float32(o.Decay*u.Decay)))
 	u.Engine.Axpy(u.W, -u.LR, u.Direction)
 }

@@ -39,6 +39,8 @@ type Update struct {
 	LR     float32
 	Decay  float64 // Decay multiplies the rule's weight decay for this tensor.
 	Lazy   bool    // Lazy means that W holds only the rows of an embedding table that this step looked up.
+	// Floor is the magnitude below which the rule stores 0 in its state; see [tensor.StateFloor].
+	Floor float32
 
 	Momentum  float64   // Momentum, if positive, overrides the rule's own momentum. See [TakesMomentum].
 	Direction []float32 // Direction is used only by Muon. It is the orthogonalized update, multiplied by Matrix.Gain.

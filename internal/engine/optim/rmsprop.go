@@ -61,6 +61,7 @@ func (o RMSProp) Update(u *Update) {
 		Initial:  o.Initial,
 		Momentum: cmp.Or(float32(u.Momentum), o.Momentum),
 		Centred:  o.Centred,
+		Floor:    u.Floor,
 	}
 
 	var mean, m []float32

@@ -34,7 +34,7 @@ func (o SGD) Update(u *Update) {
 	if o.Momentum > 0 {
 		v = u.Slots[0]
 	}
-	u.Engine.SGD(u.W, v, u.G, tensor.SGDStep{LR: u.LR, Momentum: o.Momentum, Decay: u.decay(o.Decay), Nesterov: o.Nesterov})
+	u.Engine.SGD(u.W, v, u.G, tensor.SGDStep{LR: u.LR, Momentum: o.Momentum, Decay: u.decay(o.Decay), Nesterov: o.Nesterov, Floor: u.Floor})
 }
 
 // Rest implements Rester, the fast path for weights whose gradient and momentum are zero. Without weight decay, such

@@ -240,6 +240,9 @@ func (t *updateTask) arguments(g []float32) *optim.Update {
 	factor, momentum := t.opt.Plan.Scheduled(t.index, int(t.opt.Updates[0]), t.opt.Length, t.lrFactor)
 	t.args = optim.Update{Engine: t.eng, W: t.parts[0], G: g, Slots: t.parts[1:], T: t.opt.Plan.EarlierSteps(t.index) + t.number,
 		LR: float32(t.opt.Plan.Rate(t.index, factor)), Momentum: momentum, Decay: t.param.Decay, Lazy: t.param.Lazy, Direction: t.direction}
+	if t.opt.Plan.Spec.FlushState {
+		t.args.Floor = tensor.StateFloor
+	}
 	return &t.args
 }
 

@@ -26,7 +26,7 @@ func rmsProp(centred, momentum bool) func(p *prog) {
 		d := p.div(g, p.add(p.sqrt(square), p.scalar(4)))
 		if momentum {
 			d = p.add(p.mul(p.scalar(6), p.in(4)), d)
-			p.back(4, d)
+			p.back(4, p.flushed(d))
 		}
 		p.out(0, p.sub(w, p.mul(p.scalar(0), d)))
 	}
@@ -48,6 +48,6 @@ func adadelta(p *prog) {
 // 3.
 func (p *prog) movingAverage(input int, x value) value {
 	average := p.add(p.mul(p.scalar(2), p.in(input)), p.mul(p.scalar(3), x))
-	p.back(input, average)
+	p.back(input, p.flushed(average))
 	return average
 }

@@ -40,13 +40,15 @@ func (l *lowerer) expr(i value, m []mask) {
 	case "fma":
 		l.vecs[i] = l.fma(i, x)
 	case "choose":
-		v := l.vec(l.Context)
-		if l.wide() && l.p.hasPairs() {
-			// avo assumes that a blend reads its destination. Without this initialization, all destinations would be
-			// live from the start of the kernel, and the pooling kernels would run out of registers.
+		// avo assumes that an AVX-512 blend reads its destination. An uninitialized destination is therefore live from the
+		// start of the kernel, and the optimizers and the pooling kernels would run out of registers.
+		yes, v := l.reg(x.args[1]), l.vec(l.Context)
+		if l.wide() && l.isConst(x.args[1]) {
+			v = yes
+		} else if l.wide() && l.p.hasPairs() {
 			l.VMOVUPS(l.reg(x.args[2]), v)
 		}
-		l.blend(l.truths[x.args[0]], l.reg(x.args[1]), l.reg(x.args[2]), v)
+		l.blend(l.truths[x.args[0]], yes, l.reg(x.args[2]), v)
 		l.vecs[i] = v
 	case "sqrt", "fromInt", "toInt":
 		v := l.vec(l.Context)

@@ -1,7 +1,7 @@
 package main
 
 // programs returns all elementwise kernels. The description of each kernel refers to the fields of the argument struct
-// tensor.vector: inputs 0 to 5 are x, y, z, u, a and b, outputs 0 to 2 are p, q and r, and the scalars are s0 to s8.
+// tensor.vector: inputs 0 to 5 are x, y, z, u, a and b, outputs 0 to 2 are p, q and r, and the scalars are s0 to s9.
 func programs(scalef bool) []*prog {
 	var all []*prog
 	def := func(name, doc string, f func(p *prog)) {
@@ -193,6 +193,10 @@ func norms(def define) {
 	def("vecRootNormBackAdd", "p += (s0*z + x*y)*s1; s0*z is not rounded", func(p *prog) { p.out(0, p.add(p.into(0), rootBack(p))) })
 }
 
+// flushed returns 0 if the magnitude of x is below the scalar s9, and otherwise x. The optimizers pass their state through
+// it before they store it; see tensor.StateFloor.
+func (p *prog) flushed(x value) value { return p.choose(p.lt(p.abs(x), p.scalar(9)), p.f(0), x) }
+
 func training(def define) {
 	sgd := func(momentum, nesterov bool) func(p *prog) {
 		return func(p *prog) {
@@ -200,7 +204,7 @@ func training(def define) {
 			g := p.add(p.in(1), p.mul(p.scalar(1), w))
 			if momentum {
 				m := p.add(p.mul(p.scalar(2), p.in(2)), g)
-				p.out(1, m)
+				p.out(1, p.flushed(m))
 				if nesterov {
 					m = p.add(g, p.mul(p.scalar(2), m))
 				}
@@ -219,9 +223,10 @@ func training(def define) {
 		v := p.add(p.mul(p.scalar(3), p.in(3)), p.mul(p.scalar(4), p.mul(g, g)))
 		d := p.add(p.mul(p.sqrt(v), p.scalar(7)), p.scalar(8))
 		p.out(0, p.sub(p.mul(p.scalar(5), w), p.div(p.mul(p.scalar(6), m), d)))
-		p.out(1, m)
-		p.out(2, v)
+		p.out(1, p.flushed(m))
+		p.out(2, p.flushed(v))
 	})
+	def("vecFlush", "p = 0 if |x| < s9, else x", func(p *prog) { p.out(0, p.flushed(p.in(0))) })
 	unit := func(p *prog) value { return p.mul(p.fromInt(p.shr(p.inWord(0), 8)), p.f(0x1p-24)) }
 	def("vecKeep", "p = s1 if the 24 high bits of x, as a number in [0, 1), are below s0, else 0", func(p *prog) {
 		p.out(0, p.choose(p.lt(unit(p), p.scalar(0)), p.scalar(1), p.f(0)))
