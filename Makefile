@@ -166,7 +166,7 @@ bench-datasets: # measure what 1 and 10 GB of JPEGs, and 30 and 300 million toke
 .PHONY: bench-duration bench-plans bench-quality bench-scaling
 bench-duration: # compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine
 	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/duration -lockstep dist/lockstep $(MACHINE)
+	go run ./bench/duration -lockstep dist/lockstep
 
 bench-plans: # compare the quality of one-line jobs with that of their plans; DATA has the folders that bench/plans/README.md names
 	go build -o dist/lockstep ./cmd/lockstep
@@ -204,28 +204,27 @@ bench-recovery: # measure the recovery time after kills
 bench-large: # compare whole jobs of LENGTH=3m with PyTorch, for all or some NETWORKS, with FLAGS such as -avx2 (PYTHON has torch, torchvision, transformers and peft; Debian: libtcmalloc-minimal4)
 	go build -o dist/lockstep ./cmd/lockstep
 	f=bench/results/large-train/$$(go run ./bench/large cpu)$(if $(filter -avx2,$(FLAGS)),-as-avx2) && $(if $(NETWORKS),,rm -f $$f.json &&) \
-		go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -pairs $${PAIRS:-3} -compile -results $$f.json -out $$f.md $(FLAGS) $(NETWORKS)
+		go run ./bench/large train -python "$${PYTHON:-python3}" -length $${LENGTH:-3m} -pairs $${PAIRS:-3} -compile -results $$f.json -out $$f.md $(FLAGS) $(NETWORKS)
 	go run ./bench/large chart
-bench-large bench-cores bench-duration bench-int8-memory bench-int8-accuracy: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 
 .PHONY: bench-server
 bench-server: # pack the benchmarks for a server without Go or a network into dist/lockstep-bench.tar.xz; bench/large/README.md says how to run them
 	rm -rf dist/lockstep-bench
 	CGO_ENABLED=0 GOOS=linux go build -trimpath -ldflags '$(LDFLAGS)' -o dist/lockstep-bench/dist/ ./cmd/lockstep ./bench/large
 	tar cf - LICENSE bench/large/README.md bench/large/*.py bench/large/jobs docs/train examples/intents-small | tar xf - -C dist/lockstep-bench
-	tar cf - -C dist lockstep-bench | xz -2 -T0 > dist/lockstep-bench.tar.xz
+	tar cf - -C dist lockstep-bench | xz --lzma2=preset=4,dict=96MiB > dist/lockstep-bench.tar.xz
 
 .PHONY: bench-cores
 bench-cores: # simulate a step of eight networks on 8 to 64 cores, for the table of bench/results/cluster-scaling.md (Linux)
-	go run ./bench/large cores $(MACHINE)
+	go run ./bench/large cores
 
 .PHONY: bench-int8-memory bench-int8-accuracy
 bench-int8-memory: # measure the peak memory and disk use of LoRA in int8; SIZES="1.5b 7b" needs 17 GB of disk, 1.5b alone 4 GB (Linux)
 	go build -o dist/lockstep ./cmd/lockstep
-	go run ./bench/large int8-memory $(MACHINE) $(or $(SIZES),1.5b)
+	go run ./bench/large int8-memory $(or $(SIZES),1.5b)
 
 bench-int8-accuracy: # compare LoRA on SmolLM2 in int8 and float32, with three seeds; TEXT is a text file (Linux)
-	go run ./bench/large int8-accuracy $(MACHINE) -text "$(TEXT)"
+	go run ./bench/large int8-accuracy -text "$(TEXT)"
 
 .PHONY: bench-mixed-accuracy
 bench-mixed-accuracy: # compare the test loss of five jobs in mixed precision and float32, with three seeds; DATA has the folders that bench/mixed names

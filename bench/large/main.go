@@ -47,7 +47,7 @@ func main() {
 	case "cores":
 		table.Main("One worker on many cores, simulated", simulateCores)
 	case "cpu":
-		fmt.Println(cpuName(cpuInfo("model name"), cpuInfo("flags")))
+		fmt.Println(cpuName(table.CPUInfo("model name"), table.CPUInfo("flags")))
 	case "chart":
 		if err := writeChart(); err != nil {
 			fmt.Fprintln(os.Stderr, err)

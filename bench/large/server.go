@@ -65,7 +65,7 @@ func measureServer(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 			return err
 		}
 
-		fmt.Fprintf(w, "%s, %d cores with %d logical CPUs. The pretrained models have random weights.\n", cpuInfo("model name"), len(physicalCores()), runtime.NumCPU())
+		fmt.Fprintf(w, "These CPUs belong to %d physical cores. The pretrained models have random weights.\n", len(physicalCores()))
 		if !s.alone && slices.ContainsFunc(chosen, func(p part) bool { return p.usesPeer }) {
 			if err := describePeer(ctx, w, s.python); err != nil {
 				fmt.Fprintf(w, "PyTorch is left out: %v.\n", err)

@@ -100,7 +100,7 @@ type cluster struct {
 func clusters() []cluster {
 	cpus := runtime.NumCPU()
 	all := []cluster{{workers: 1, threads: cpus}, {workers: 1, threads: 3}, {workers: 3, threads: max(cpus/3, 1)}, {workers: min(cpus, 8), threads: 1}}
-	if slices.Contains(strings.Fields(cpuInfo("flags")), "amx_int8") {
+	if hasAMX() {
 		all = append(all, cluster{1, cpus, []string{"LOCKSTEP_AMX=off"}})
 	}
 	if isas := tensor.ISAs(); len(isas) > 2 { // The portable kernels are too slow for these networks.

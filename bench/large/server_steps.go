@@ -12,6 +12,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/bench/table"
 )
 
 // This file has the parts of the subcommand server that time the steps of one machine.
@@ -180,9 +182,10 @@ func (s server) measureCores(ctx context.Context, w io.Writer) error {
 	})
 }
 
+func hasAMX() bool { return slices.Contains(strings.Fields(table.CPUInfo("flags")), "amx_int8") }
+
 // measureKernels compares float32 with int8 products, and on a CPU with AMX also AMX with VNNI.
 func (s server) measureKernels(ctx context.Context, w io.Writer) error {
-	hasAMX := slices.Contains(strings.Fields(cpuInfo("flags")), "amx_int8")
 	fmt.Fprint(w, "\nSteps on all cores, in ms.\n\n| network | float32 | int8 without AMX | int8 with AMX | **int8 over float32** | **AMX over VNNI** |\n|---|---:|---:|---:|---:|---:|\n")
 	return s.eachTimer(ctx, s.choose("distilbert", "smollm2", "resnet18", "resnet50", "convnext"), false, func(t *stepTimer) error {
 		inFloat32, err := t.ours(ctx, setup{lockstep: s.newest()}, setFloat32)
@@ -191,7 +194,7 @@ func (s server) measureKernels(ctx context.Context, w io.Writer) error {
 		}
 		without, err := t.ours(ctx, setup{lockstep: s.newest(), env: []string{"LOCKSTEP_AMX=off"}}, setMixed)
 		var with float64
-		if err == nil && hasAMX {
+		if err == nil && hasAMX() {
 			with, err = t.ours(ctx, setup{lockstep: s.newest(), env: []string{"LOCKSTEP_AMX=on"}}, setMixed)
 		}
 		if err != nil {

@@ -140,7 +140,7 @@ func (c comparison) conditions(names []string) conditions {
 	if c.noTrial {
 		command += " -no-trial"
 	}
-	cpu := fmt.Sprintf("%s, %d cores", cpuInfo("model name"), runtime.NumCPU())
+	cpu := fmt.Sprintf("%s, %d cores", table.CPUInfo("model name"), runtime.NumCPU())
 	if c.avx2 {
 		command, cpu = command+" -avx2", cpu+", restricted to AVX2"
 	}
@@ -296,15 +296,4 @@ func cpuName(model, flags string) string {
 		}
 	}
 	return cmp.Or(strings.Replace(strings.Join(words, "-"), "avx2-avx512", "avx512", 1), runtime.GOARCH)
-}
-
-// cpuInfo returns a field of the first processor in /proc/cpuinfo, or "".
-func cpuInfo(field string) string {
-	text, _ := os.ReadFile("/proc/cpuinfo")
-	for line := range strings.Lines(string(text)) {
-		if name, value, _ := strings.Cut(line, ":"); strings.TrimSpace(name) == field {
-			return strings.TrimSpace(value)
-		}
-	}
-	return ""
 }

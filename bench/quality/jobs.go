@@ -40,7 +40,6 @@ type size struct {
 	lanes int
 	// slowLatency is the one-way latency of the emulated links between sites.
 	slowLatency time.Duration
-	workers     []int // workers lists the numbers of workers on which the adapted job is timed, in order.
 	// simulated lists the numbers of machines for which the jobs are planned and simulated.
 	simulated []int
 	// set holds overrides for all tasks. They keep the resolved jobs identical to those of the recorded results.
@@ -58,7 +57,7 @@ const recorded = "edition=9 version=0.8"
 // largeSize returns the suite of jobs that are too large to train here, and are only simulated. They are planned with
 // the defaults of the given lockstep version, for machines with the given number of cores.
 func largeSize(version string, cores int) size {
-	return size{name: "large", cores: cores, workers: []int{planned}, simulated: []int{planned}, set: "version=" + version, tasks: []task{
+	return size{name: "large", cores: cores, simulated: []int{planned}, set: "version=" + version, tasks: []task{
 		{name: "distilbert", title: "DistilBERT", data: "splits/wordnet", file: "bench/quality/distilbert.yaml", heldOut: true},
 		{name: "minilm", title: "MiniLM-L6", data: "splits/clinc", file: "bench/quality/minilm.yaml", heldOut: true},
 		{name: "resnet18", title: "ResNet-18", data: "splits/cifar-small", file: "bench/quality/resnet18.yaml", heldOut: true},
@@ -67,7 +66,7 @@ func largeSize(version string, cores int) size {
 
 // nightSize returns the suite of one-line jobs that take hours on one machine of 16 cores, and are only simulated.
 func nightSize(version string) size {
-	return size{name: "night", cores: 16, workers: []int{planned}, simulated: []int{planned, 32}, set: "version=" + version, tasks: []task{
+	return size{name: "night", cores: 16, simulated: []int{planned, 32}, set: "version=" + version, tasks: []task{
 		{name: "bert", title: "BERT-base", data: "splits/long-texts", file: "bench/quality/bert.yaml"},
 		{name: "resnet50", title: "ResNet-50", data: "splits/photos", file: "bench/quality/resnet50.yaml", standsFor: 100_000.0 / photoNames},
 		{name: "chats", title: "LoRA, 1.1 billion parameters", data: "splits/chats", file: "bench/quality/chats.yaml"},
@@ -85,13 +84,13 @@ func sizes() []size {
 			{name: "cnn", title: "CNN, 8 and 16 filters", data: "fashion-mnist", file: "examples/fashion-mnist/job.yaml",
 				set: "model[0].conv2d.filters=8 model[3].conv2d.filters=16 model[8].dense.units=32 optimizer.adam.lr=0.003 epochs=2 lanes=1 workers=null", heldOut: true},
 		}},
-		{name: "full", cores: 8, lanes: 16, slowLatency: 25 * time.Millisecond, workers: []int{planned, 1, 16, 4, 2}, set: recorded, tasks: []task{
+		{name: "full", cores: 8, lanes: 16, slowLatency: 25 * time.Millisecond, set: recorded, tasks: []task{
 			{name: "gpt", title: "GPT, 4 blocks", data: "tinyshakespeare", file: "examples/shakespeare-gpt/job.yaml", set: "epochs=5 optimizer=adamw optimizer.adamw.lr=0.003 " +
 				"optimizer.adamw.weight_decay=0.1 optimizer.adamw.clip_norm=1 schedule=cosine schedule.cosine.warmup=100 schedule.cosine.end=0.1 " + tunedAdam},
 			{name: "resnet", title: "ResNet, 7 layers", data: "fashion-mnist", file: "examples/fashion-resnet/job.yaml", set: "epochs=4"},
 			{name: "lora", title: "SmolLM2-135M, LoRA", data: "tinyshakespeare", file: "bench/quality/lora.yaml"},
 		}},
-		{name: "long", cores: 8, lanes: 16, slowLatency: 25 * time.Millisecond, workers: []int{planned, 1, 16}, set: recorded, tasks: []task{
+		{name: "long", cores: 8, lanes: 16, slowLatency: 25 * time.Millisecond, set: recorded, tasks: []task{
 			{name: "gpt", title: "long GPT", data: "gcide", file: "bench/quality/long-gpt.yaml", heldOut: true},
 			{name: "lora", title: "long LoRA", data: "gcide", file: "bench/quality/long-lora.yaml", heldOut: true},
 		}},

@@ -11,7 +11,6 @@
 //	quality check     compares the simulation with two real workers; needs root
 //	quality traffic   compares the simulated bytes on the coordinator's link with real ones; needs root
 //	quality ends      times job startup and model delivery on an emulated cluster; needs root
-//	quality compare   times steps on an emulated cluster, against DistributedDataParallel; needs root
 //	quality report    simulates the profiled jobs on their clusters, and prints the tables
 package main
 
@@ -33,7 +32,7 @@ import (
 
 // options holds the command-line flags.
 type options struct {
-	data, program, python string
+	data, program         string
 	kept, timings         string
 	simulations, version  string
 	size, jobs            string
@@ -41,12 +40,11 @@ type options struct {
 	batch, slower, steps  int
 	profiles, checks      string
 
-	programs        string
-	workers         string
-	seconds, spread float64
-	faster          float64
-	timeout         time.Duration
-	again           bool
+	workers string
+	spread  float64
+	faster  float64
+	timeout time.Duration
+	again   bool
 }
 
 func (o *options) addFlags() {
@@ -68,12 +66,9 @@ func (o *options) addFlags() {
 	flag.IntVar(&o.cores, "cores", 8, "the cores of the machines of the large jobs")
 	flag.IntVar(&o.batch, "batch", 16, "check: the global batch")
 	flag.IntVar(&o.slower, "slower", 25, "check: the links are this many times slower than 1 Gbit/s")
-	flag.StringVar(&o.python, "python", "python3", "compare: a Python with torch, transformers and peft")
-	flag.StringVar(&o.programs, "programs", "", "compare: only lockstep, or only ddp")
-	flag.Float64Var(&o.seconds, "seconds", 50, "compare: about the CPU seconds of the steps of a cell")
 	flag.DurationVar(&o.timeout, "timeout", 20*time.Minute, "a cell on the test bed fails after this long")
-	flag.BoolVar(&o.again, "again", false, "compare, ends and profile: also measure what has a timing; the runs of one commit give medians")
-	flag.StringVar(&o.workers, "workers", "", "compare and ends: only these numbers of workers, such as 1,8 (default of ends: 1)")
+	flag.BoolVar(&o.again, "again", false, "ends and profile: also measure what has a timing; the runs of one commit give medians")
+	flag.StringVar(&o.workers, "workers", "", "ends: the numbers of workers, 1 or 8 or 1,8 (default 1)")
 }
 
 func main() {
@@ -84,10 +79,10 @@ func main() {
 		return func(ctx context.Context) error { return o.measureAll(ctx, measure) }
 	}
 	commands := map[string]func(context.Context) error{"train": o.train, "report": o.report, "data": o.writeData, "traffic": o.checkTraffic,
-		"plans": each((*matrix).storePlans), "profile": each((*matrix).profile), "check": each((*matrix).check), "ends": each((*matrix).ends), "compare": each((*matrix).compare)}
+		"plans": each((*matrix).storePlans), "profile": each((*matrix).profile), "check": each((*matrix).check), "ends": each((*matrix).ends)}
 	command, ok := commands[flag.Arg(0)]
 	if !ok || flag.NArg() != 1 {
-		log.Fatal("usage: quality [flags] train | data | plans | profile | check | traffic | ends | compare | report")
+		log.Fatal("usage: quality [flags] train | data | plans | profile | check | traffic | ends | report")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := command(ctx)

@@ -8,11 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"os"
-	"regexp"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/bench/table"
@@ -20,8 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// planned is the cluster size for which jobs are planned. The same plan is then timed on all numbers of workers.
-// PyTorch's communication hooks are also compared at this size.
+// planned is the cluster size for which jobs are planned.
 const planned = 8
 
 // plans holds the variants of one benchmark task: the single-machine job, and its adaptations to a cluster of 8
@@ -131,22 +127,6 @@ func (o options) measureAll(ctx context.Context, measure func(*matrix, context.C
 	return errors.Join(append(m.errs, ctx.Err())...)
 }
 
-// compare times the steps of the 8-machine plan in lockstep and in PyTorch's DistributedDataParallel, for each number
-// of workers.
-func (m *matrix) compare(ctx context.Context, p plans) {
-	s, err := newSample(ctx, p.eight, p.cores, sampleSteps(p.eight, m.seconds))
-	if err != nil {
-		m.errs = append(m.errs, err)
-		return
-	}
-	for _, workers := range p.workers {
-		m.measure(ctx, p, s, cell{Job: jobKey(p.eight), Program: lockstep, Workers: workers})
-		for _, hook := range m.hooksFor(p, workers) {
-			m.measure(ctx, p, s, cell{Job: jobKey(p.eight), Program: ddp, Workers: workers, Hook: hook})
-		}
-	}
-}
-
 // The method ends times both ends of a job: its startup and the delivery of its model. In between, the job trains only
 // a single step on a small batch. The simulation extrapolates the times of one machine to clusters. To check that, the
 // flag -workers can also ask for eight emulated machines, which take much longer.
@@ -168,22 +148,11 @@ func (m *matrix) ends(ctx context.Context, p plans) {
 // key returns a name for the task that is unique across all suites.
 func (p plans) key() string { return p.size.name + " " + p.task.name }
 
-func (m *matrix) hooksFor(p plans, ranks int) []string {
-	switch best, _ := m.kept.best(jobKey(p.eight), ddp, planned); ranks {
-	case 1:
-		return []string{"none"}
-	case planned:
-		return hooks(p.eight, p.cores)
-	default:
-		return []string{cmp.Or(best.Hook, hooks(p.eight, p.cores)[0])}
-	}
-}
-
-// measure takes one measurement and appends it to the timings file, or records its failure in m.errs. It skips
-// measurements that the flags exclude, and those that already exist unless -again is set.
+// measure takes one measurement and appends it to the timings file, or records its failure in m.errs. It skips a
+// measurement that already exists, unless -again is set.
 func (m *matrix) measure(ctx context.Context, p plans, s *sample, c cell) {
 	done := !m.again && slices.ContainsFunc(m.kept.all, func(t timing) bool { return t.cell == c })
-	if done || ctx.Err() != nil || !selected(m.programs, c.Program) || !selected(m.workers, fmt.Sprint(c.Workers)) {
+	if done || ctx.Err() != nil {
 		return
 	}
 	t, err := m.run(ctx, p, s, c)
@@ -196,7 +165,7 @@ func (m *matrix) measure(ctx context.Context, p plans, s *sample, c cell) {
 // run takes one measurement on a newly created emulated cluster.
 func (m *matrix) run(ctx context.Context, p plans, s *sample, c cell) (timing, error) {
 	t := timing{cell: c, About: p.title + ", " + settings(s.short), Steps: len(s.work), CPU: cpuName(), Commit: m.commit}
-	name, began := fmt.Sprintf("%s: %s on %d", t.About, strings.TrimSpace(c.Program+" "+c.Hook), c.Workers), time.Now()
+	name, began := fmt.Sprintf("%s: %s on %d", t.About, c.Program, c.Workers), time.Now()
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
 	err := onBed(ctx, c.Workers, func(ctx context.Context, b *bed) error {
@@ -206,9 +175,6 @@ func (m *matrix) run(ctx context.Context, p plans, s *sample, c cell) (timing, e
 		t.Quota, b.unlimited = b.quota, c.Program == localEnds
 		if b.unlimited {
 			t.DataFactor = p.dataFactor()
-		}
-		if c.Program == ddp {
-			return s.timeDDP(ctx, b, m.python, &t)
 		}
 		return s.timeLockstep(ctx, b, m.program, &t)
 	})
@@ -221,10 +187,5 @@ func (m *matrix) run(ctx context.Context, p plans, s *sample, c cell) (timing, e
 
 // cpuName returns the host's CPU model and number of cores.
 func cpuName() string {
-	name := runtime.GOARCH
-	info, _ := os.ReadFile("/proc/cpuinfo") // If the file cannot be read, fall back to the name of the architecture.
-	if found := regexp.MustCompile(`model name\s*: (.*)`).FindSubmatch(info); found != nil {
-		name = string(found[1])
-	}
-	return fmt.Sprintf("%s, %d cores", name, runtime.NumCPU())
+	return fmt.Sprintf("%s, %d cores", cmp.Or(table.CPUInfo("model name"), runtime.GOARCH), runtime.NumCPU())
 }

@@ -53,19 +53,18 @@ func TestTrace(t *testing.T) {
 	}
 }
 
-func TestTimingsAreKeptAndHashesCompared(t *testing.T) {
+func TestLaterTimingsReplaceEarlierOnes(t *testing.T) {
 	kept := &timings{file: filepath.Join(t.TempDir(), "timings.jsonl")}
 	for _, c := range []struct {
 		job     string
 		workers int
-		sha256  string
-		differs bool
-	}{{"a", 1, "x", false}, {"b", 1, "y", false}, {"a", 8, "y", true}, {"a", 8, "x", false}} {
-		if err := kept.add(timing{cell: cell{Job: c.job, Program: lockstep, Workers: c.workers}, SHA256: c.sha256, Commit: c.sha256}); (err != nil) != c.differs {
-			t.Errorf("%+v: %v", c, err)
+		commit  string
+	}{{"a", 1, "x"}, {"b", 1, "y"}, {"a", 8, "y"}, {"a", 8, "x"}} {
+		if err := kept.add(timing{cell: cell{Job: c.job, Program: ends, Workers: c.workers}, Commit: c.commit}); err != nil {
+			t.Fatal(err)
 		}
 	}
-	if read, err := readTimings(kept.file); err != nil || len(read.all) != 3 || read.all[2].SHA256 != "x" {
+	if read, err := readTimings(kept.file); err != nil || len(read.all) != 3 || read.all[2].Commit != "x" {
 		t.Errorf("%+v, %v", read, err)
 	}
 }

@@ -64,7 +64,7 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 	if err := r.watch(ctx, d, id, s); err != nil {
 		return err
 	}
-	if _, err := output(d.client(ctx, "trace", id, "--out", b.path("trace.json"))); err != nil {
+	if _, err := d.Call(ctx, "trace", id, "--out", b.path("trace.json")); err != nil {
 		return err
 	}
 	text, err := os.ReadFile(b.path("trace.json"))
@@ -89,7 +89,7 @@ func (s *sample) timeLockstep(ctx context.Context, b *bed, program string, t *ti
 
 // submit submits the job and returns its id. It records when the upload was complete, and when the job was queued. The
 // client runs on the coordinator's machine, so the upload shows in the traffic within that host.
-func (r *run) submit(ctx context.Context, d *daemons, s *sample) (id string, err error) {
+func (r *run) submit(ctx context.Context, d *bedCluster, s *sample) (id string, err error) {
 	submitting, ended := context.WithCancel(ctx)
 	var polling sync.WaitGroup
 	defer polling.Wait()
@@ -99,7 +99,7 @@ func (r *run) submit(ctx context.Context, d *daemons, s *sample) (id string, err
 	polling.Go(func() {
 		for ; submitting.Err() == nil; time.Sleep(pollEvery) {
 			// If the counter cannot be read, the coordinator has died, and the submission fails anyway.
-			if bytes, _ := netns.Local(d.pids[d.workers()]); bytes >= transferredFraction*r.modelBytes {
+			if bytes, _ := netns.Local(d.PIDs[d.workers()]); bytes >= transferredFraction*r.modelBytes {
 				break
 			}
 		}
@@ -111,11 +111,11 @@ func (r *run) submit(ctx context.Context, d *daemons, s *sample) (id string, err
 }
 
 // watch waits until the job ends, and meanwhile records the times of its phases.
-func (r *run) watch(ctx context.Context, d *daemons, job string, s *sample) error {
+func (r *run) watch(ctx context.Context, d *bedCluster, job string, s *sample) error {
 	watching, ended := context.WithCancel(ctx)
 	polled := make(chan error)
 	go func() { polled <- r.poll(watching, d, s.short.Spec.Steps, s.cores) }()
-	sha256, err := d.await(ctx, job)
+	sha256, err := d.Await(ctx, job)
 	r.sha256, r.succeeded = sha256, time.Now()
 	ended()
 	return errors.Join(err, <-polled)
@@ -123,12 +123,12 @@ func (r *run) watch(ctx context.Context, d *daemons, job string, s *sample) erro
 
 // poll follows the workers' audit logs until every worker has committed the given number of steps. It sets the link
 // speed for the training phase when the steps begin, and changes it back when they end.
-func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error) {
+func (r *run) poll(ctx context.Context, d *bedCluster, steps, cores int) (err error) {
 	sizes, done := make([]int64, d.workers()), make([]int, d.workers())
 	for range sizes {
 		r.sent = append(r.sent, make([]float64, steps+1))
 	}
-	coordinator := d.pids[d.workers()]
+	coordinator := d.PIDs[d.workers()]
 	before, _, err := netns.Counters(coordinator)
 	for last := false; err == nil && !last; time.Sleep(pollEvery) {
 		last = ctx.Err() != nil
@@ -143,7 +143,7 @@ func (r *run) poll(ctx context.Context, d *daemons, steps, cores int) (err error
 				text, _ := os.ReadFile(d.audit(w)) // Ignore the error: Stat has just found the file.
 				if n := min(bytes.Count(text, []byte(`"committed"`)), steps); n > done[w] {
 					done[w] = n
-					r.sent[w][n], err = netns.Sent(d.pids[w])
+					r.sent[w][n], err = netns.Sent(d.PIDs[w])
 				}
 				sizes[w] = info.Size()
 			}

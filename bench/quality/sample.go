@@ -7,12 +7,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
-
-// minSteps and maxSteps bound the length of a job that is shortened for timing.
-const minSteps, maxSteps = 5, 25
 
 // sample is a job that has been shortened for timing, to its first steps and a small evaluation.
 type sample struct {
@@ -21,18 +17,9 @@ type sample struct {
 	// work holds each step's number of tokens relative to an average step. It is all ones if the records have a fixed
 	// length.
 	work []float64
-	// length is the mean number of tokens per record, if the records vary in length.
-	length float64
 	// warmUp is the number of initial steps that are not timed. During them, the bit width of the quantized gradients
 	// settles, and the all-reduce tries out its algorithms.
 	warmUp int
-}
-
-// sampleSteps returns the number of steps that take roughly the given CPU time, within minSteps and maxSteps. The
-// result is always less than an epoch. It comes from the cost model, so it is the same on every machine.
-func sampleSteps(j *prepare.Job, seconds float64) int {
-	step := j.Cost().Step([]cost.Worker{{}}, cost.Link{}).Seconds()
-	return min(max(int(seconds/step), minSteps), maxSteps, j.StepsPerEpoch()-1)
 }
 
 // newSample shortens the job to the given number of steps, and applies any further settings. It turns off the
@@ -72,7 +59,7 @@ func (s *sample) open(ctx context.Context) (*dataset.Set, error) {
 	return dataset.Open(ctx, s.short.Spec.Data, s.short.Root, s.short.Train.Manifest, "")
 }
 
-// countTokens reads the first epoch's batches, to compute s.work and s.length for records of variable length.
+// countTokens reads the first epoch's batches, to compute s.work for records of variable length.
 func (s *sample) countTokens(ctx context.Context, steps int) error {
 	m := s.short.Train.Manifest
 	for range steps {
@@ -98,9 +85,9 @@ func (s *sample) countTokens(ctx context.Context, steps int) error {
 			s.work[step] = n
 		}
 	}
-	s.length = tokens / float64(m.Records)
+	length := tokens / float64(m.Records)
 	for i := range s.work {
-		s.work[i] /= s.length * float64(s.short.Spec.GlobalBatch)
+		s.work[i] /= length * float64(s.short.Spec.GlobalBatch)
 	}
 	return nil
 }

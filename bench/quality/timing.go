@@ -12,16 +12,12 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
-	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 )
 
 // These are the kinds of measurements, as stored in cell.Program.
 const (
-	lockstep = "lockstep"
-	ddp      = "ddp"
-	whole    = "lockstep on whole cores"
-	// ends is the measurement of lockstep's overhead before and after training. For this kind, cell.Job holds a task
-	// name instead of a job's hash.
+	whole = "lockstep on whole cores"
+	// ends is the measurement of lockstep's overhead before and after training.
 	ends = "start and delivery"
 	// localEnds is like ends, but for a single worker whose link to the coordinator is unlimited, as on one machine.
 	localEnds = "start and delivery without a link"
@@ -29,11 +25,10 @@ const (
 
 // cell identifies one measurement of the benchmark.
 type cell struct {
-	// Job is the hash of the resolved job, which is the job with all defaults filled in. It matches result.Job.
+	// Job is the name of the task.
 	Job     string `json:"job"`
 	Program string `json:"program"`
 	Workers int    `json:"workers"`
-	Hook    string `json:"hook,omitempty"` // Hook is the communication hook of DistributedDataParallel.
 	// Release is the release of the program. It is set only for start and delivery.
 	Release string `json:"release,omitempty"`
 }
@@ -44,8 +39,7 @@ type timing struct {
 	cell
 	About string `json:"about"`
 	Steps int    `json:"steps"` // Steps is the length of the shortened job.
-	// Step is the median time of a step after the warm-up. It is the only time that is measured for
-	// DistributedDataParallel.
+	// Step is the median time of a step after the warm-up.
 	Step float64 `json:"step"`
 	// These are the time that a worker waits for the all-reduce, and the bytes that it sends, in a median step.
 	Waiting float64 `json:"waiting,omitempty"`
@@ -64,11 +58,10 @@ type timing struct {
 	Upload     float64 `json:"upload,omitempty"`
 	Download   float64 `json:"download,omitempty"`
 
-	SHA256  string  `json:"weights_sha256,omitempty"` // SHA256 is the hash of the shortened job's model.
-	Quota   float64 `json:"quota"`
-	Version string  `json:"version,omitempty"` // Version is PyTorch's version.
-	CPU     string  `json:"cpu"`
-	Commit  string  `json:"commit"`
+	SHA256 string  `json:"weights_sha256,omitempty"` // SHA256 is the hash of the shortened job's model.
+	Quota  float64 `json:"quota"`
+	CPU    string  `json:"cpu"`
+	Commit string  `json:"commit"`
 
 	spread float64 // spread is the relative standard deviation of a worker's computing time, if there are two workers.
 	runs   int     // runs is the number of runs over which the medians were taken.
@@ -142,35 +135,10 @@ func (k *timings) median(t timing) timing {
 	return t
 }
 
-// add stores a timing and appends it to the file. It then returns an error if the same job produced a different model
-// in another run, such as one with a different number of workers.
+// add stores a timing and appends it to the file.
 func (k *timings) add(t timing) error {
 	k.put(t)
-	return errors.Join(appendLine(k.file, t), k.checkHash(t))
-}
-
-func (k *timings) checkHash(t timing) error {
-	for _, other := range k.all {
-		if other.Job == t.Job && other.Program == t.Program && t.Program != ends && t.Program != localEnds && other.Steps == t.Steps && other.SHA256 != t.SHA256 {
-			return fmt.Errorf("%s: the model of %d workers has the hash %.12s, and that of %d has %.12s", t.About, t.Workers, t.SHA256, other.Workers, other.SHA256)
-		}
-	}
-	return nil
-}
-
-// best returns the median timing of a job for the given program and number of workers. If several communication hooks
-// were measured, it returns the fastest.
-func (k *timings) best(job, program string, workers int) (best timing, found bool) {
-	for _, t := range k.all {
-		if t.Job != job || t.Program != program || t.Workers != workers {
-			continue
-		}
-		t = k.median(t)
-		if !found || t.Step < best.Step {
-			best, found = t, true
-		}
-	}
-	return best, found
+	return appendLine(k.file, t)
 }
 
 // localEnds returns the median start and delivery of a task on one machine. It prefers the given release, and otherwise
@@ -182,9 +150,4 @@ func (k *timings) localEnds(task, release string) (local timing, found bool) {
 		}
 	}
 	return local, found
-}
-
-func jobKey(j *prepare.Job) string {
-	_, key, _ := seeded(j, 1) // Ignore the error: newSample reports an invalid job.
-	return key
 }

@@ -109,7 +109,7 @@ func countTraffic(ctx context.Context, b *bed, program string, j *prepare.Job) (
 	if err != nil {
 		return 0, 0, err
 	}
-	coordinator := d.pids[b.workers()]
+	coordinator := d.PIDs[b.workers()]
 	sentBefore, receivedBefore, err := netns.Counters(coordinator)
 	if err != nil {
 		return 0, 0, err
@@ -119,7 +119,7 @@ func countTraffic(ctx context.Context, b *bed, program string, j *prepare.Job) (
 	if err != nil {
 		return 0, 0, err
 	}
-	if _, err := d.await(ctx, id); err != nil {
+	if _, err := d.Await(ctx, id); err != nil {
 		return 0, 0, err
 	}
 	sent, received, err = netns.Counters(coordinator)

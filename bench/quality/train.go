@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/bench/daemons"
 	"github.com/lockstep-ml/lockstep/bench/table"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -89,7 +89,7 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 		"--set", "workers.verify=0", "--runs", "none", "--json", "--out", filepath.Join(dir, "model.safetensors"))
 	// Interrupt the process instead of killing it, so that it saves a checkpoint.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	out, err := output(cmd)
+	out, err := daemons.Output(cmd)
 	var trained struct {
 		result
 		Metrics result
@@ -107,13 +107,4 @@ func (r *results) train(ctx context.Context, program string, threads int, j *pre
 func (r *results) add(one result) error {
 	r.all = append(r.all, one)
 	return appendLine(r.file, one)
-}
-
-// output is like cmd.Output, but includes the command's standard error in the returned error.
-func output(cmd *exec.Cmd) ([]byte, error) {
-	out, err := cmd.Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%s: %w: %s", cmd, err, exit.Stderr)
-	}
-	return out, err
 }

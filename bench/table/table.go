@@ -33,7 +33,7 @@ func Main(title string, prepare func(*flag.FlagSet) func(context.Context, io.Wri
 func run(ctx context.Context, title string, prepare func(*flag.FlagSet) func(context.Context, io.Writer) error) (err error) {
 	flags := flag.NewFlagSet(filepath.Base(os.Args[0]), flag.ContinueOnError)
 	out := flags.String("out", "", "file for the table; by default it is only printed")
-	machine := flags.String("machine", "", "the processor and what else the heading should say, such as versions")
+	machine := flags.String("machine", CPUInfo("model name"), "the processor and what else the heading should say, such as versions")
 	write := prepare(flags)
 	if err := flags.Parse(os.Args[1:]); err != nil {
 		return err
@@ -50,7 +50,7 @@ func run(ctx context.Context, title string, prepare func(*flag.FlagSet) func(con
 		defer func() { err = errors.Join(err, f.Close()) }()
 		w = io.MultiWriter(f, w)
 	}
-	fmt.Fprintf(w, "# %s\n\n%s, %d cores%s, %s, %s.\n", title, *machine, runtime.NumCPU(), load(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
+	fmt.Fprintf(w, "# %s\n\n%s, %d CPUs%s, %s, %s.\n", title, *machine, runtime.NumCPU(), load(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
 	return write(ctx, w)
 }
 
@@ -62,6 +62,17 @@ func load() string {
 		return ""
 	}
 	return fmt.Sprintf(", load average %s before the measurement", strings.Fields(string(averages))[0])
+}
+
+// CPUInfo returns a field of the first processor in /proc/cpuinfo, or "".
+func CPUInfo(field string) string {
+	text, _ := os.ReadFile("/proc/cpuinfo")
+	for line := range strings.Lines(string(text)) {
+		if name, value, _ := strings.Cut(line, ":"); strings.TrimSpace(name) == field {
+			return strings.TrimSpace(value)
+		}
+	}
+	return ""
 }
 
 // Command returns a function that creates the same command for every rank of a benchmark.
