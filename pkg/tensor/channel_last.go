@@ -27,6 +27,8 @@ type pixelJob struct {
 	partial []float32
 	// totals holds the finished sums for each image, result and channel, with the shape (Rows, results, Count).
 	totals []float32
+	// means holds the mean of each image's lane, with the shape (Rows, run, Count). Only measureLanes uses it.
+	means []float32
 }
 
 // These constants identify the per-channel factors in pixelJob.tiled.
@@ -108,6 +110,7 @@ func (j *pixelJob) part(w *worker, i int) {
 // computes.
 func (j *pixelJob) sumImage(w *worker, r int, own interval, partial []float32) {
 	first, second := partial, partial[(j.results-1)*sums*j.Count:]
+	w.summed = r
 	clear(first[own.from*j.Count : own.to*j.Count])
 	clear(second[own.from*j.Count : own.to*j.Count])
 	for p := 0; p < j.Plane; p += sums {
@@ -129,11 +132,11 @@ func (j *pixelJob) join(w *worker, r int, partial []float32) {
 	}
 }
 
-// total adds up the per-image sums of the last pass, in ascending order of the images, and stores one total per channel
+// total adds up the per-image sums of the last pass over the given images, in ascending order, and stores one total per channel
 // in dst. A pass computes up to two sums per channel, and i selects which of them to use.
-func (j *pixelJob) total(e *Engine, dst []float32, i int) {
+func (j *pixelJob) total(e *Engine, dst []float32, i int, images interval) {
 	clear(dst[:j.Count])
-	for r := range j.Rows {
+	for r := images.from; r < images.to; r++ {
 		e.pool.workers[0].add(dst[:j.Count], j.totals[(r*j.results+i)*j.Count:][:j.Count])
 	}
 }

@@ -116,6 +116,12 @@ func (c Channels) BackwardReadsY(act Act, plus bool) bool {
 
 // normBackward checks the operands of a backward pass and runs it.
 func (e *Engine) normBackward(op string, j normJob) {
+	j.checkBackward(op)
+	e.runNorm(j)
+}
+
+// checkBackward panics unless the operands of a backward pass are valid. It cuts them to their sizes.
+func (j *normJob) checkBackward(op string) {
 	n := &j.ChannelNorm
 	n.check(op, len(j.dy))
 	need2(op, n.Count, len(j.dw), len(j.db))
@@ -133,7 +139,6 @@ func (e *Engine) normBackward(op string, j normJob) {
 		apart(op, s, j.dw, j.db, j.dy, j.dx)
 	}
 	inPlace(op, j.dx, j.dy)
-	e.runNorm(j)
 }
 
 func (n *ChannelNorm) check(op string, y int) {

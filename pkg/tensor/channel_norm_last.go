@@ -7,19 +7,12 @@ func (j *pixelJob) forward(e *Engine) {
 	j.apply(e)
 }
 
+// measure computes the statistics of all images, as those of a single lane.
 func (j *pixelJob) measure(e *Engine) {
-	w, mean, variance := e.pool.workers[0], j.Mean[:j.Count], j.Variance[:j.Count]
-	j.pass(e, 1, sumPixels)
-	j.total(e, mean, 0)
-	w.scale(mean, mean, j.each())
-	j.repeat(factorMean, mean)
-	j.pass(e, 1, func(j *pixelJob, w *worker, at, n int, squares, _ []float32) {
-		v := j.vector(w, n)
-		v.p, v.x = start(squares), start(j.X[at:])
-		w.k.opPixelSquares(v)
-	})
-	j.total(e, variance, 0)
-	w.scale(variance, variance, j.each())
+	both := j.spare[:2*j.Count]
+	j.measureLanes(e, pixelLanes{[]int{0, j.Rows}, both})
+	copy(j.Mean, both[:j.Count])
+	copy(j.Variance, both[j.Count:])
 }
 
 // setScales precomputes the mean, scale and shift with which each channel is normalized.
@@ -69,8 +62,8 @@ func (j *pixelJob) backward(e *Engine) {
 func (j *pixelJob) sumBack(e *Engine) {
 	j.setScales()
 	j.pass(e, 2, sumBackPixels)
-	j.total(e, j.db, 0)
-	j.total(e, j.dw, 1)
+	j.total(e, j.db, 0, interval{0, j.Rows})
+	j.total(e, j.dw, 1, interval{0, j.Rows})
 	for ch := range j.Count {
 		j.setSums(ch, j.db[ch], j.dw[ch])
 	}

@@ -30,6 +30,8 @@ func calls(e *Engine) map[string]call {
 	pool := Pool{N: 2, C: 2, H: 4, W: 6, KH: 2, KW: 2, StrideH: 2, StrideW: 2}
 	rows, exact, fast := []int{0, 1, 2}, &Grad{Int: i32(54), Max: f32(2)}, &Grad{Float: f32(54)}
 	norm := ChannelNorm{Channels: Channels{Rows: 2, Count: 3, Plane: 4}, Weight: f32(3), Bias: f32(3), Mean: f32(3), Variance: f32(3), X: f32(24), Plus: f32(24), Act: ActReLU}
+	lastNorm := norm
+	lastNorm.Last = true
 	product := Gemm{M: 2, N: 3, K: 4, Bias: f32(3)}
 	packed := &Packed{}
 	e.Pack(packed, f32(12), product)
@@ -83,6 +85,8 @@ func calls(e *Engine) map[string]call {
 		"ChannelNormBackward":          {args: []any{f32(24), f32(3), f32(3), f32(24), f32(24), norm}},
 		"ChannelMoments":               {args: []any{f32(3), f32(3), f32(24), norm.Channels}},
 		"ChannelNormApply":             {args: []any{f32(24), norm}},
+		"ChannelMomentsLanes":          {args: []any{f32(12), f32(24), lastNorm.Channels, []int{0, 1, 2}}},
+		"ChannelNormSumsLanes":         {args: []any{f32(12), f32(24), f32(24), lastNorm, []int{0, 1, 2}}},
 		"ChannelNormSums":              {args: []any{f32(3), f32(3), f32(24), f32(24), norm}},
 		"ChannelNormInput":             {args: []any{f32(24), f32(3), f32(3), f32(24), f32(24), norm}},
 		"RowNorm":                      {args: []any{f32(6), f32(6), f32(2), f32(6), f32(3), f32(3), 2, 3, float32(1e-5)}},

@@ -39,6 +39,7 @@ type worker struct {
 	blocks    blockScratch
 	int8      int8Scratch
 	mixed     mixedScratch
+	summed    int // summed is the index of the image that pixelJob.sumImage is summing.
 	img       []float32
 	imageOf   *grid      // imageOf is the image layout whose zero padding is currently in place in the img buffer.
 	prefetchX prefetcher // prefetchX tracks the prefetching of a convolution's input for the next image.

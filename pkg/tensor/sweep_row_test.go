@@ -18,6 +18,7 @@ func rowSweeps() []sweep {
 		{[]string{"RowRootNormBackward"}, 150, sweepRootNormBackward},
 		{[]string{"PlaneDots"}, 120, sweepPlaneDots},
 		{[]string{"ChannelNormForward", "ChannelMoments", "ChannelNormApply"}, 240, sweepChannelNorm},
+		{[]string{"ChannelMomentsLanes", "ChannelNormSumsLanes"}, 120, sweepChannelNormLanes},
 		{[]string{"ChannelNormBackward", "ChannelNormSums", "ChannelNormInput"}, 240, sweepChannelNormBackward},
 		{[]string{"ChannelAffine"}, 120, sweepChannelAffine},
 		{[]string{"RowSums"}, 120, sweepRowSums},
@@ -353,6 +354,32 @@ func sweepChannelNorm(c *trial) {
 		}
 		return d.act(n.Act, n.Act.slope())
 	})
+}
+
+// sweepChannelNormLanes compares the sums over several lanes with one call for each lane.
+func sweepChannelNormLanes(c *trial) {
+	s, rows := c.channels(), c.lanes(4)
+	s.Rows, s.Plane, s.Last = rows[len(rows)-1], max(s.Plane, 2), true
+	n, lanes := c.norm(s), len(rows)-1
+	for i, v := range n.Variance {
+		n.Variance[i] = abs32(v)
+	}
+	y, dy := c.in(s.size()), c.out(s.size())
+	moments, gradients := c.out(lanes*2*s.Count), c.out(lanes*2*s.Count)
+	wantDY, wantMoments, wantGradients := slices.Clone(dy), slices.Clone(moments), slices.Clone(gradients)
+
+	c.e.ChannelMomentsLanes(moments, n.X, s, rows)
+	c.e.ChannelNormSumsLanes(gradients, dy, y, n, rows)
+
+	for lane := range lanes {
+		own, first, at := n, rows[lane]*s.Count*s.Plane, 2*lane*s.Count
+		own.Rows, own.X = rows[lane+1]-rows[lane], n.X[first:]
+		c.e.ChannelMoments(wantMoments[at:], wantMoments[at+s.Count:], own.X, own.Channels)
+		c.e.ChannelNormSums(wantGradients[at:], wantGradients[at+s.Count:], wantDY[first:], y[first:], own)
+	}
+	mustEqual(c.t, c.what+", moments", moments, wantMoments)
+	mustEqual(c.t, c.what+", gradients", gradients, wantGradients)
+	mustEqual(c.t, c.what+", dy", dy, wantDY)
 }
 
 func sweepChannelNormBackward(c *trial) {

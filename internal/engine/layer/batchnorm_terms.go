@@ -11,34 +11,26 @@ type laneTermsBatch struct {
 	back bool               // back selects the backward pass, which computes gradients instead of moments.
 }
 
-const (
-	// normWork is the cost of processing one element, expressed in multiply-adds. It is used to decide whether to use
-	// threads.
-	normWork = 16
-	// minWholeLanes applies to channels-last images. With at least this many lanes (slices of the batch), each thread
-	// processes whole lanes, even if some threads stay idle. Splitting one channels-last image among threads is very
-	// inefficient.
-	minWholeLanes = 8
-)
+// normWork is the cost of processing one element, expressed in multiply-adds. It is used to decide whether to use threads.
+const normWork = 16
 
 // laneTerms computes the per-channel means and variances of each of this worker's lanes (slices of the batch). In the
-// backward pass, which the last argument selects, it computes each lane's parameter gradients instead. Each thread
-// takes whole lanes if that keeps most threads busy. Otherwise the lanes run one after another, each on all threads.
+// backward pass, which the last argument selects, it computes each lane's parameter gradients instead.
 func (l batchNorm) laneTerms(p *Pass, back bool) {
 	b, eng, lanes := &p.v.Room.laneTerms, p.Engine(), p.LaneCount()
 	*b = laneTermsBatch{l, p, l.norm(p, 0, 0, p.Rows()), back}
-	whole := 4*lanes >= 3*((lanes+eng.Threads()-1)/eng.Threads())*eng.Threads()
-	// In channels-last layout it is fastest to give each thread whole images, because an image then stays in the cache
-	// for the second pass.
-	if l.last {
-		whole = p.Rows() < lanes*eng.Threads() && (whole || lanes >= minWholeLanes)
-	}
-	if whole {
+	switch terms, pixels := p.v.Node.KeepLanes[3], b.all.Last && b.all.Plane > 1; {
+	case pixels && back:
+		eng.ChannelNormSumsLanes(terms, p.DY(), p.Y(), b.all, p.LaneRows(1))
+	case pixels:
+		eng.ChannelMomentsLanes(terms, b.all.X, b.all.Channels, p.LaneRows(1))
+	// With channels-first images, each thread takes whole lanes if that keeps most threads busy.
+	case 4*lanes >= 3*((lanes+eng.Threads()-1)/eng.Threads())*eng.Threads():
 		eng.Parallel(b, lanes, normWork*b.Traffic()/4)
-		return
-	}
-	for task := range lanes {
-		b.Run(eng, task)
+	default:
+		for task := range lanes {
+			b.Run(eng, task)
+		}
 	}
 }
 
