@@ -180,17 +180,28 @@ func (e *Engine) GatherInt8(dst []float32, table *Int8Matrix, ids []int32) {
 			fail(op, "the table has %d rows, so it lacks row %d", table.rows, id)
 		}
 	}
-	// Extract each row by multiplying a one-hot vector by its block. After the rotation, all elements of that vector
-	// have the same magnitude, so it is quantized without error.
-	oneHot, across := &e.int8.oneHot, int8Blocks(table.cols)
-	for i, id := range ids {
-		block, row := int(id)/Int8Block, int(id)%Int8Block
-		strip := Int8Matrix{
-			rows: Int8Block, cols: table.cols, tiles: table.tiles[block*across*int8TileSize:], scales: table.scales[block*across:],
-			rowFactors: table.rowFactors[block*Int8Block:], colFactors: table.colFactors,
-		}
-		clear(oneHot[:])
-		oneHot[row] = 1
-		e.multiplyInt8(dst[i*table.cols:], oneHot[:], &strip, &e.k.int8.plain, &Gemm{M: 1, N: table.cols, K: Int8Block})
+	e.int8.gather = int8Gather{dst, table, ids}
+	e.Parallel(&e.int8.gather, len(ids), len(ids)*Int8Block*table.cols)
+	e.int8.gather = int8Gather{}
+}
+
+// int8Gather holds the arguments of GatherInt8.
+type int8Gather struct {
+	dst   []float32
+	table *Int8Matrix
+	ids   []int32
+}
+
+// Run implements Tasks. It extracts row ids[i] by multiplying a one-hot vector by the row's block. After the rotation, all
+// elements of that vector have the same magnitude, so it is quantized without error.
+func (g *int8Gather) Run(e *Engine, i int) {
+	table, oneHot := g.table, &e.int8.oneHot
+	block, row, across := int(g.ids[i])/Int8Block, int(g.ids[i])%Int8Block, int8Blocks(table.cols)
+	strip := Int8Matrix{
+		rows: Int8Block, cols: table.cols, tiles: table.tiles[block*across*int8TileSize:], scales: table.scales[block*across:],
+		rowFactors: table.rowFactors[block*Int8Block:], colFactors: table.colFactors,
 	}
+	clear(oneHot[:])
+	oneHot[row] = 1
+	e.multiplyInt8(g.dst[i*table.cols:], oneHot[:], &strip, &e.k.int8.plain, &Gemm{M: 1, N: table.cols, K: Int8Block})
 }

@@ -57,6 +57,7 @@ func (e *Engine) gemmInt8(op string, c, a []float32, b *Int8Matrix, form *int8Fo
 // int8Jobs is the state of the current int8 operation of an engine.
 type int8Jobs struct {
 	fill    int8Fill
+	gather  int8Gather
 	product int8Product
 	lowRank lowRankJobs
 	records []float32 // records holds the quantized A.
