@@ -48,6 +48,7 @@ type tapJobs struct {
 	weights tapWeights
 	product tapProduct
 	tokens  tapTokens
+	runs    tapRuns
 }
 
 // PackTaps quantizes the weights w of a convolution for ConvForwardTaps, and stores them in p. Call it again after w
@@ -126,8 +127,9 @@ func (e *Engine) quantizeTaps(dst *tapWeights, w []float32, c *Conv, kind convKi
 	filters := e.channelsLast(w, c)
 	for tap := range dst.terms {
 		b.src, b.term = filters[tap*c.InC:], &dst.terms[tap]
-		e.quantizeRows(mixedOperands{b})
+		e.mixed.rows = append(e.mixed.rows, b)
 	}
+	e.quantizeListed()
 }
 
 // tapCall holds the arguments of one call of ConvForwardTaps or ConvBackwardInputTaps.
@@ -156,7 +158,7 @@ func (e *Engine) convolveTaps(dst, src []float32, call tapCall) {
 		in, out := e.toLast(&s.x, src[slab.from*from.size():], from, slab.len()), dst[slab.from*to.size():]
 		e.mixed.a = placeRows(e.mixed.a, p.pixels[:], slab.len()*pixels+k.mixed.rows)
 		a := mixedRows{src: in, step: from.channels, n: slab.len() * pixels, k: from.channels, term: &p.pixels[0], outliers: e.outliers.from(0, 0)}
-		e.quantizeRows(mixedOperands{1: a})
+		e.quantizeRows(a)
 
 		if to.last {
 			p.run(e, out, slab.len())

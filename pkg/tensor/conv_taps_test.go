@@ -98,6 +98,38 @@ func TestTapsAddTheInputGradientExactly(t *testing.T) {
 	}
 }
 
+// TestTapsDivideRunsAmongThreads compares the weight gradient of tapRuns with that of one thread.
+func TestTapsDivideRunsAmongThreads(t *testing.T) {
+	rows := []int{0, 3, 3, 4, 9} // One lane is empty, and the lanes have different numbers of runs.
+	for _, c := range []Conv{
+		{InC: 40, OutC: 70, H: 30, W: 31, KH: 1, KW: 1},
+		{InC: 32, OutC: 33, H: 29, W: 30, KH: 3, KW: 3, PadH: 1, PadW: 1},
+		{InC: 32, OutC: 64, H: 61, W: 60, KH: 3, KW: 3, PadH: 1, PadW: 1, StrideH: 2, StrideW: 2},
+	} {
+		c.N, c.XLast, c.YLast = rows[len(rows)-1], true, true
+		c = c.full()
+		sizeX, sizeY, sizeW := c.sizes()
+		x, dy := normals(1, sizeX), normals(2, sizeY)
+		gradient := func(threads int) (results []float32, divided bool) {
+			e := int8Engine(t, "", nil, threads)
+			g := Grad{Int: i32(sizeW), Max: f32(len(rows) - 1), Scale: 1 << 16}
+			e.ConvBackwardWeightLanesTaps(&g, x, dy, c, rows)
+			results = f32(sizeW)
+			e.Dequantise(results, g.Int, 1)
+			return append(results, g.Max...), e.taps.runs.products != nil
+		}
+
+		want, _ := gradient(1)
+		for _, threads := range []int{2, 3} {
+			got, divided := gradient(threads)
+			if !divided {
+				t.Errorf("%d threads did not divide the runs of %+v", threads, c)
+			}
+			mustEqual(t, fmt.Sprintf("%d threads, %+v", threads, c), got, want)
+		}
+	}
+}
+
 func TestTapsAllocateNothing(t *testing.T) {
 	e := int8Engine(t, "", nil, 2)
 	for i, c := range tapCases() {

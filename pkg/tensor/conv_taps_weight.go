@@ -27,9 +27,12 @@ func (e *Engine) ConvBackwardWeightLanesTaps(dst *Grad, x, dy []float32, c Conv,
 		s.rows = append(s.rows, r*q.grid.size())
 	}
 
-	if c.XLast && c.YLast && allShort(dst, s.rows) {
+	switch last := c.XLast && c.YLast; {
+	case last && allShort(dst, s.rows):
 		q.addShortLanes(e, dst, s.rows)
-	} else {
+	case last && dst.Int != nil && e.taps.runs.list(e, &c, s.rows):
+		e.taps.runs.add(e, q, dst, len(rows)-1)
+	default:
 		for lane := range len(rows) - 1 {
 			if first, n := rows[lane], rows[lane+1]-rows[lane]; n > 0 {
 				q.x, q.dy = e.toLast(&s.x, x[first*in.size():], &in, n), e.toLast(&s.y, dy[first*out.size():], &out, n)
@@ -119,15 +122,21 @@ func (q *tapTokens) laneGradient(e *Engine, n int) []float32 {
 
 // multiply quantizes and multiplies the operands of each term of the engine's mixed product, and then resets it.
 func (q *tapTokens) multiply(e *Engine) {
-	c, p := &q.c, &e.mixed.product
+	p := &e.mixed.product
 	if len(p.terms) > 0 {
-		e.placeTokens(c.OutC, c.depth())
-		q.terms = p.terms
-		q.cols = min(pieces(pieceCount((c.OutC+q.sets()*c.InC)*len(q.terms), e.threads), 1, tapAlignment), mixedCols)
-		e.pool.run(q, len(q.terms)*q.blocks())
+		q.quantize(e)
 		e.multiplyTerms()
 	}
 	*p = mixedProduct{terms: p.terms[:0]}
+}
+
+// quantize allocates and quantizes the operands of each term of the engine's mixed product.
+func (q *tapTokens) quantize(e *Engine) {
+	c := &q.c
+	e.placeTokens(c.OutC, c.depth())
+	q.terms = e.mixed.product.terms
+	q.cols = min(pieces(pieceCount((c.OutC+q.sets()*c.InC)*len(q.terms), e.threads), 1, tapAlignment), mixedCols)
+	e.pool.run(q, len(q.terms)*q.blocks())
 }
 
 // sets returns how many times x is quantized.

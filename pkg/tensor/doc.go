@@ -159,7 +159,7 @@
 //	conv     convolutions and their gradients: conv_plan.go chooses the path;
 //	         depthwise and Winograd convolutions compute on the copies of conv_block.go;
 //	         conv_pixelwise.go and conv_planar.go take channels-last images;
-//	         conv_taps.go multiplies tap by tap in int8; conv_int8.go and conv_mixed.go multiply
+//	         conv_taps*.go multiply tap by tap in int8; conv_int8.go and conv_mixed.go multiply
 //	         patches in int8, for the editions before 14
 //	channel  normalization and pooling of images, as planes or channels-last
 //	row      softmax, normalization, copies and sums of matrix rows and columns

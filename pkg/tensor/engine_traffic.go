@@ -91,7 +91,11 @@ func streamedBytes(j job) int {
 	case *winogradJob:
 		return j.traffic()
 	case *mixedOperands:
-		return 5 * (j[0].n + j[1].n) * j[1].k
+		size := 0
+		for _, r := range *j {
+			size += r.n * r.k
+		}
+		return 5 * size
 	case *mixedBalance:
 		return 4 * j.all.len() * (j.m + j.n)
 	case *mixedTokens:

@@ -109,8 +109,18 @@ func (e *Engine) multiplyMixed(c, a, b []float32, g *Gemm) {
 			p.M, p.c = rows.len(), c[rows.from*g.Ldc+cols.from:]
 			p.outliers = e.outliers.from(rows.from, cols.from)
 			ofB.outliers = p.outliers
-			e.quantizeRows(mixedOperands{ofB, {src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K, zeroed: zeroed, outliers: p.outliers, term: ofB.term}})
-			ofB.n = 0 // B is now quantized, so skip it for the following slabs of A.
+			ofA := mixedRows{src: a[rows.from*g.Lda:], step: g.Lda, n: p.M, k: g.K, zeroed: zeroed, outliers: p.outliers, term: ofB.term}
+			switch {
+			case i > 0: // B was quantized for the first slab of A.
+				e.quantizeRows(ofA)
+			// Without TransB, the outlier channels of the result are computed as A is read. That needs their weights, which
+			// are gathered as B is read.
+			case ofB.transposed && ofB.outliers.channels != nil:
+				e.quantizeRows(ofB)
+				e.quantizeRows(ofA)
+			default:
+				e.quantizeRows(ofB, ofA)
+			}
 			e.multiplyTerms()
 		}
 	}

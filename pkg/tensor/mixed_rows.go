@@ -11,48 +11,57 @@ type mixedRows struct {
 	zeroed     []int // zeroed lists the indexes along k that are read as 0.
 	outliers   outlierPart
 	term       *mixedTerm
-	parts      int
-	unit       int // unit is the granularity, in rows of A or columns of B, at which the operand is divided into parts.
+	// The operand has the parts first to first+parts-1 of its job.
+	first, parts int
+	unit         int // unit is the granularity, in rows of A or columns of B, at which the operand is divided into parts.
 }
 
-// mixedOperands is the job that quantizes both operands, B and then A. The parts of B are scheduled first, because they
-// are fewer and take longer.
-type mixedOperands [2]mixedRows
+// mixedOperands is the job that quantizes several operands. Their parts are scheduled in order, so B should precede A,
+// because its parts are fewer and take longer.
+type mixedOperands []mixedRows
 
-func (e *Engine) quantizeRows(operands mixedOperands) {
-	// Without TransB, the outlier channels of the result are computed as A is read. That needs their weights, which are
-	// gathered as B is read.
-	if b := &operands[0]; b.transposed && b.n > 0 && operands[1].n > 0 && b.outliers.channels != nil {
-		e.quantizeRows(mixedOperands{*b})
-		b.n = 0
-	}
+// quantizeRows quantizes the given operands in one job.
+func (e *Engine) quantizeRows(operands ...mixedRows) {
+	e.mixed.rows = append(e.mixed.rows[:0], operands...)
+	e.quantizeListed()
+}
 
-	j, parts := &e.mixed.rows, 0
-	*j = operands
-	for i, unit := range [2]int{e.k.int8.mixed.cols, 1} {
-		r := &j[i]
-		if r.transposed && r.n >= stripCols*e.threads { // Whole strips read memory faster than single panels.
-			unit = stripCols / unit * unit
+// quantizeListed quantizes the operands in e.mixed.rows, and empties that list.
+func (e *Engine) quantizeListed() {
+	j, parts, size := &e.mixed.rows, 0, 0
+	for i := range *j {
+		r := &(*j)[i]
+		switch panel := e.k.int8.mixed.cols; {
+		case !r.ofB:
+			r.unit = 1
+		case r.transposed && r.n*len(*j) >= stripCols*e.threads: // Whole strips read memory faster than single panels.
+			r.unit = stripCols / panel * panel
+		default:
+			r.unit = panel
 		}
-		r.unit = unit
-		r.parts = min(partsOf(4*r.n*r.k, e.k.eachPart, 4*e.threads), pieceCount(r.n, unit))
-		parts += r.parts
+
+		r.first = parts
+		r.parts = min(partsOf(4*r.n*r.k, e.k.eachPart, 4*e.threads), pieceCount(r.n, r.unit))
+		parts, size = parts+r.parts, size+r.n*r.k
 	}
-	if 4*(j[0].n*j[0].k+j[1].n*j[1].k) >= 2*e.k.eachPart {
+
+	if 4*size >= 2*e.k.eachPart {
 		e.pool.run(j, parts)
 	} else {
 		for i := range parts {
 			j.part(e.pool.workers[0], i)
 		}
 	}
-	*j = mixedOperands{}
+	clear(*j)
+	*j = (*j)[:0]
 }
 
 func (j *mixedOperands) part(w *worker, i int) {
-	if i < j[0].parts {
-		j[0].part(w, i)
-	} else {
-		j[1].part(w, i-j[0].parts)
+	for k := range *j {
+		if r := &(*j)[k]; i < r.first+r.parts {
+			r.part(w, i-r.first)
+			return
+		}
 	}
 }
 
