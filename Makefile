@@ -181,7 +181,7 @@ bench-scaling: # simulate fine-tuning on 8 and 32 machines, with its measured st
 	go build -o dist/lockstep ./cmd/lockstep
 	go build -o dist/quality ./bench/quality
 	dist/quality -data "$(DATA)" data
-	for command in plans profile ends; do dist/quality -data "$(DATA)" -version 0.11,0.12 -size night $$command && dist/quality -data "$(DATA)" -version 0.11,0.12 -size large -jobs distilbert $$command || exit; done
+	for command in plans profile ends; do dist/quality -data "$(DATA)" -size night $$command && dist/quality -data "$(DATA)" -size large -jobs distilbert $$command || exit; done
 	dist/quality report
 	dist/quality traffic
 	for link in "-batch 24 -slower 1" "-batch 16 -slower 10"; do dist/quality -data "$(DATA)" -size large -jobs minilm,resnet18 $$link check || exit; done

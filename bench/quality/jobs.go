@@ -51,8 +51,8 @@ type size struct {
 // single machine, so the baseline job gets them too.
 const tunedAdam = "optimizer.adamw.beta1=0.8 optimizer.adamw.beta2=0.95 schedule.cosine.hold=0.6"
 
-// recorded selects the numerics and the defaults with which the recorded results were trained.
-const recorded = "edition=9 version=0.8"
+// recorded selects the numerics with which the recorded results were trained. Their defaults were those of release 0.8.
+const recorded = "edition=9"
 
 // largeSize returns the suite of jobs that are too large to train here, and are only simulated. They are planned with
 // the defaults of the given lockstep version, for machines with the given number of cores.

@@ -57,7 +57,7 @@ func (o *options) addFlags() {
 	flag.IntVar(&o.seeds, "seeds", 1, "train: the number of seeds; the report needs 3 of the small jobs")
 	flag.IntVar(&o.threads, "threads", 0, "train: threads of the worker (default: all cores)")
 	flag.StringVar(&o.simulations, "simulations", "bench/results/simulation.jsonl", "file in which the simulated plans are kept")
-	flag.StringVar(&o.version, "version", defaults.Newest.Release(), "the version of the large and night jobs; plans and profile take several, such as 0.11,0.12")
+	o.version = defaults.Newest.Release() // Plans and timings are kept by release, and only today's can be made.
 	flag.IntVar(&o.steps, "steps", 3, "profile: the number of timed steps after the first")
 	flag.StringVar(&o.profiles, "profiles", "bench/results/profiles.jsonl", "file in which the measured steps are kept")
 	flag.Float64Var(&o.spread, "spread", -1, "check and report: the relative standard deviation of a rank's time; if negative, that of the kept checks")

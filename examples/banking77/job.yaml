@@ -1,6 +1,5 @@
 # Recognizes what a bank customer wants, one of 77 intents, with a convolution over words.
 name: banking77
-version: "0.9"
 seed: 1
 data:
   format: csv

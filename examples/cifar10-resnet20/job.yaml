@@ -1,7 +1,6 @@
 # Classifies CIFAR-10 photographs, 32x32, with a pretrained ResNet-20.
 # The layers have the names of the weights, so none need to be renamed.
 name: cifar10-resnet20
-version: "0.9"
 data:
   format: images
   # This job only evaluates. Do not train on the images that it is evaluated on.

@@ -1,7 +1,6 @@
 # Classifies photographs of clothes, 32x32, in ten classes: a ResNet-20 that was trained on other
 # images is frozen, and a new head is trained. The layers have the names of the weights.
 name: clothes
-version: "0.9"
 seed: 1
 data:
   format: images

@@ -1,5 +1,7 @@
 # Handwritten digits, 28x28 grey, by a small convolutional network.
 name: digits
+# This job gets no defaults, so every release trains the same model. Remove the next line if you change the job.
+resolved: true
 seed: 42
 data:
   format: idx

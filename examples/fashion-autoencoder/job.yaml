@@ -1,6 +1,5 @@
 # Compresses images of clothes, 28x28 grey, to a code of 32 numbers and restores them.
 name: fashion-autoencoder
-version: "0.9"
 seed: 1
 data:
   format: idx

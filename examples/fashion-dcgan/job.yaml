@@ -1,6 +1,5 @@
 # Generates images of clothes, 28x28 grey, from random numbers, with a GAN.
 name: fashion-dcgan
-version: "0.9"
 seed: 1
 data:
   format: idx

@@ -1,6 +1,5 @@
 # Removes noise from images of clothes, 28x28 grey, and restores missing pixels.
 name: fashion-denoising
-version: "0.9"
 seed: 1
 data:
   format: idx

@@ -1,6 +1,5 @@
 # Classifies images of clothes, 28x28 grey, in ten classes with a small residual network and augmentation.
 name: fashion-resnet
-version: "0.9"
 seed: 1
 data:
   format: idx

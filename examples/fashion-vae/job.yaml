@@ -1,6 +1,5 @@
 # A variational autoencoder for images of clothes, 28x28 grey, with a code of 20 numbers.
 name: fashion-vae
-version: "0.9"
 seed: 1
 data:
   format: idx

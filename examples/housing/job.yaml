@@ -1,7 +1,6 @@
 # Predicts the median house price in districts of California (1990) from eight numbers and
 # one category.
 name: housing
-version: "0.9"
 seed: 1
 data:
   format: csv

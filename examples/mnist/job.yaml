@@ -1,6 +1,5 @@
 # Recognizes handwritten digits, 28x28 grey, with a small convolutional network.
 name: mnist
-version: "0.9"
 seed: 1
 data:
   format: idx

@@ -1,6 +1,5 @@
 # Predicts how many stars a user gives a film, from embeddings of both and dense layers.
 name: ratings-neural
-version: "0.9"
 seed: 1
 data:
   format: csv

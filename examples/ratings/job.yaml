@@ -1,6 +1,5 @@
 # Predicts how many stars a user gives a film, with a factorization with biases.
 name: ratings
-version: "0.9"
 seed: 1
 data:
   format: csv

@@ -1,6 +1,5 @@
 # Predicts the rating of a clothing review and whether its author recommends the item, from the text and a few facts.
 name: reviews
-version: "0.9"
 seed: 1
 data:
   format: csv

@@ -1,6 +1,5 @@
 # Writes like Shakespeare, character by character, with a GRU.
 name: shakespeare-gru
-version: "0.9"
 seed: 1
 data:
   format: text

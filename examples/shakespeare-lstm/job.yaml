@@ -1,6 +1,5 @@
 # Writes like Shakespeare, character by character, with an LSTM.
 name: shakespeare-lstm
-version: "0.9"
 seed: 1
 data:
   format: text

@@ -1,6 +1,5 @@
 # Recognizes spam in text messages with a convolution over their words.
 name: spam
-version: "0.9"
 seed: 1
 data:
   format: csv

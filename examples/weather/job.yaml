@@ -1,6 +1,5 @@
 # Predicts the highest temperature in Seattle on each of the next three days, with an interval, from the weather of two weeks.
 name: weather
-version: "0.9"
 seed: 1
 data:
   format: series

@@ -1,6 +1,5 @@
 # Predicts tomorrow's wind in Seattle from the weather of a week.
 name: wind
-version: "0.9"
 seed: 1
 data:
   format: series

@@ -198,8 +198,8 @@ func TestMaskedAnswersAreCountedAndHaveNoLoss(t *testing.T) {
 			t.Errorf("%s:\n%s", line, out)
 		}
 	}
-	if out := run("validate job.yaml --set model=old.safetensors --set data=marked.jsonl --set version=0.8"); !strings.Contains(out, "uses an older version of the parsing rules") {
-		t.Errorf("version 0.8:\n%s", out)
+	if out := run("validate job.yaml --set model=old.safetensors --set data=marked.jsonl --set data.rules=5"); !strings.Contains(out, "uses an older version of the parsing rules") {
+		t.Errorf("rules 5:\n%s", out)
 	}
 }
 

@@ -164,10 +164,8 @@ func TestDataTakesTheArgumentsOfTrain(t *testing.T) {
 		{"shop-score.csv --anomalies", "score"},
 		{"shop-tags.csv --user shop --item tags", "records"},
 		{"photos", "test data: photos/test"},
-		{"job.yaml", "look like splits"}, // a job file of an older version keeps its meaning
 	}
 	inFolderWithEncoders(t, slices.Concat(cases...)...)
-	write(t, "job.yaml", "version: 0.11\nname: photos\ndata: {train: photos}\nmodel: auto\n")
 	for _, c := range cases {
 		if out := typedLine(t, "data "+c[0]); !strings.Contains(out, c[1]) {
 			t.Errorf("%s: no %q in\n%s", c[0], c[1], out)

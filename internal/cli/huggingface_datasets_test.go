@@ -80,7 +80,7 @@ func TestOneLineOnHuggingFaceDatasets(t *testing.T) {
 	}
 }
 
-func TestOlderJobFilesKeepTheNumbersOfClasses(t *testing.T) {
+func TestJobFilesCanKeepTheNumbersOfClasses(t *testing.T) {
 	for _, c := range [][3]string{
 		{"texts", "", "0 1"},
 		{"texts", ", hf_features: true", "pos neg"},
@@ -90,7 +90,7 @@ func TestOlderJobFilesKeepTheNumbersOfClasses(t *testing.T) {
 	} {
 		t.Run(c[0]+c[1], func(t *testing.T) {
 			huggingFaceDataset(t, c[0])
-			write(t, "job.yaml", "version: 0.11\nname: old\ndata: {train: "+trainShards+", target: label"+c[1]+"}\nmodel: auto\n")
+			write(t, "job.yaml", "name: old\ndata: {train: "+trainShards+", target: label"+c[1]+"}\nmodel: {auto: {one_line: false}}\n")
 			checked, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml"})
 			if err != nil {
 				if !strings.Contains(err.Error(), "dataset, "+c[2]) {

@@ -17,7 +17,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/workflow/serve"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -67,28 +66,28 @@ func TestDim16BitImagesKeepTheirContrast(t *testing.T) {
 		"cells.csv": "format: table, target: class, columns: {file: image, class: category}, inputs: {x: [file]}, image: {size: 1}}\nmodel: [{flatten: {from: x}}, dense]",
 	} {
 		text := "name: cells\ndata: {train: " + records + ", " + data + "\nloss: cross_entropy\nmetrics: [accuracy]\noptimizer: {adam: {lr: 0.1}}\nepochs: 30\nglobal_batch: 8\nlanes: 1\n"
-		for version, accuracy := range map[string]float64{"": 0.5, `version: "0.8"`: 0.5, `version: "0.9"`: 1} {
-			write(t, "job.yaml", text+version)
+		for mark, accuracy := range map[string]float64{"resolved: true": 0.5, "": 1} {
+			write(t, "job.yaml", text+mark)
 			trainTo(t, &jobfile.File{Path: "job.yaml"})
 			if got := typedJSON[evalJSON](t, "eval", "m.safetensors", "--records", records); got.Metrics["accuracy"] != accuracy {
-				t.Errorf("%s, %s: %+v", records, version, got)
+				t.Errorf("%s, %s: %+v", records, mark, got)
 			}
 			if accuracy == 1 {
 				checkDimAnswers(t, records)
 			}
 			if out, err := typed(t, "data", "job.yaml"); err != nil || strings.Contains(out, "16-bit") == (accuracy == 1) {
-				t.Errorf("%s, %s: %s, error %v", records, version, out, err)
+				t.Errorf("%s, %s: %s, error %v", records, mark, out, err)
 			}
 		}
 
 		for stated, want := range map[string]int{"": 11, "\nedition: 9": 9} { // 11 keeps workers of release 0.8 away
-			resolved := [3][]byte{[]byte(text + `version: "0.9"` + stated)}
+			resolved := [3][]byte{[]byte(text + stated)}
 			for i := range 2 {
 				checked, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml", Content: resolved[i]})
 				if err != nil {
 					t.Fatal(err)
 				}
-				resolved[i+1] = resolve.File(checked.Spec)
+				resolved[i+1] = checked.Spec.File()
 				if checked.Spec.Edition != want {
 					t.Errorf("%s: edition %d, want %d", records, checked.Spec.Edition, want)
 				}

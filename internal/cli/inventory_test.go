@@ -21,7 +21,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/lockstep-ml/lockstep/internal/base/filekind"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -208,20 +207,18 @@ func TestNewRulesForImagesReachOnlyNewJobs(t *testing.T) {
 	for _, c := range []struct {
 		set, fields, classes, warning string
 	}{
-		{"version=0.10", "", "a b", ""},
-		{"version=0.10 data.train=offset", "black_level: 32768", "a b", ""},
-		{"version=0.9 data.train=offset", "", "a b", "only from 32768 to 32895"},
-		{"data.train=offset", "", "a b", "black_level=32768"},
-		{"version=0.10 data.train=nfd data.test=nfc", "decoder: 3", "b m\u00fbre", ""},
-		{"version=0.10 data.train=nfc", "", "b m\u00fbre", ""},
-		{"version=0.10 data.train=nfd", "", "b mu\u0302re", ""},
-		{"version=0.10 data.train=unlabeled", "", "-1 0 1 2", "-1 is trained as a class"},
+		{"seed=0", "", "a b", ""},
+		{"data.train=offset", "black_level: 32768", "a b", ""},
+		{"resolved=true data.train=offset", "", "a b", "only from 32768 to 32895"},
+		{"resolved=true data.train=offset", "", "a b", "black_level=32768"},
+		{"data.train=nfd data.test=nfc", "decoder: 3", "b m\u00fbre", ""},
+		{"data.train=nfc", "", "b m\u00fbre", ""},
+		{"data.train=nfd", "", "b mu\u0302re", ""},
+		{"data.train=unlabeled", "", "-1 0 1 2", "-1 is trained as a class"},
 		{"nfd", "decoder: 3", "b m\u00fbre", ""},
 		{"nfd data.decoder=2", "", "b mu\u0302re", ""},
-		{"nfd version=0.9", "", "b mu\u0302re", ""},
 		{"unlabeled", "skip_unlabeled: true", "0 1 2", "labeled -1"},
 		{"unlabeled data.skip_unlabeled=false", "", "-1 0 1 2", ""},
-		{"unlabeled version=0.9", "", "-1 0 1 2", ""},
 		{"moods", "", "-1 0 1", "-1 is trained as a class"},
 		{"held", "skip_unlabeled: true", "0 1", "labeled -1"},
 		{"signs", "", "-1 1", ""},
@@ -235,7 +232,7 @@ func TestNewRulesForImagesReachOnlyNewJobs(t *testing.T) {
 		if err != nil {
 			t.Fatal(c.set, err)
 		}
-		resolved := string(resolve.File(checked.Spec))
+		resolved := string(checked.Spec.File())
 		fields, classes := strings.Join(newFields.FindAllString(resolved, -1), " "), strings.Join(checked.Train.Fit.Classes, " ")
 		if fields != c.fields || classes != c.classes || !strings.Contains(fmt.Sprint(checked.Warnings), c.warning) {
 			t.Errorf("%s: got %q with the classes %q and %v", c.set, fields, classes, checked.Warnings)
@@ -245,7 +242,7 @@ func TestNewRulesForImagesReachOnlyNewJobs(t *testing.T) {
 		}
 
 		write(t, "resolved.yaml", resolved)
-		if again, err := jobfile.Check(t.Context(), &jobfile.File{Path: "resolved.yaml", Log: io.Discard}); err != nil || string(resolve.File(again.Spec)) != resolved {
+		if again, err := jobfile.Check(t.Context(), &jobfile.File{Path: "resolved.yaml", Log: io.Discard}); err != nil || string(again.Spec.File()) != resolved {
 			t.Errorf("%s: resolving again changes the job (%v)", c.set, err)
 		}
 	}
@@ -283,7 +280,7 @@ func TestMinusOneInTables(t *testing.T) {
 	}{
 		{"snli.csv", "", "0 1 2", 45}, {"snli.jsonl", "", "-1 0 1", 60}, {"snli.jsonl", "data.skip_unlabeled=true", "0 1", 40}, {"floats.csv", "", "0.0 1.0 2.0", 45}, {"own.yaml", "data.skip_unlabeled=true", "0 1 2", 45},
 		{"typeset.csv", "", "0 1 2", 45}, {"glue", "", "0 1", 60}, {"signs.csv", "", "-1 1", 60}, {"accents.csv", "", "b m\u00fbre", 60},
-		{"snli.csv", "version=0.9", "-1 0 1 2", 60}, {"own.yaml", "version=0.10", "-1 0 1 2", 60}, {"snli.csv", "data.skip_unlabeled=false", "-1 0 1 2", 60},
+		{"own.yaml", "seed=0", "-1 0 1 2", 60}, {"snli.csv", "data.skip_unlabeled=false", "-1 0 1 2", 60},
 		{"partly", "", "0 1", 100}, {"outliers.csv", "", "-1 0", 60}, {"svm", "", "-1 1", 120},
 		{"rare.csv", "", "0 1 2 3 4 5 6 7 8 9 10", 59}, {"scale.csv", "", "-2 -1 0 1 2 3 4 5 6 7 8", 60},
 		{"snli.csv", "data.columns.label=number", "", 60},
@@ -348,8 +345,9 @@ func TestSearchWarnsOfItsStartModel(t *testing.T) {
 	}
 	write(t, "old.csv", text)
 	write(t, "job.yaml", "name: a\ndata: {format: csv, train: old.csv, test: {fraction: 0.2}, target: y, columns: {y: category}}\nmodel: [dense]\nloss: cross_entropy\noptimizer: adam\nepochs: 1\nglobal_batch: 4\nlanes: 1\n")
-	write(t, "search.yaml", readText(t, "job.yaml")+"search: {fields: {global_batch: [4, 8]}}\n")
-	typedLine(t, "train job.yaml --workers 1 --threads 1 --runs none --out m.safetensors")
+	write(t, "new.csv", strings.ReplaceAll(text, ".5", ".25"))
+	write(t, "search.yaml", strings.Replace(readText(t, "job.yaml"), "old.csv", "new.csv", 1)+"search: {fields: {global_batch: [4, 8]}}\n")
+	typedLine(t, "train job.yaml --set data.splitter=2 --workers 1 --threads 1 --runs none --out m.safetensors")
 
 	for _, where := range []string{"--workers 1 --threads 1 --runs none", "--detach -c " + startCoordinator(t)} {
 		if out := typedLine(t, "tune search.yaml --trials 1 --set start.weights=m.safetensors --set data.test.seed=5 "+where); !strings.Contains(out, "m.safetensors may have been trained on") {

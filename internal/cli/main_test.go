@@ -152,7 +152,7 @@ func TestProblemsAsJSON(t *testing.T) {
 	}{
 		{bad, job.Problem{File: bad, Line: 1, Column: 1, Message: `did you mean "name"?`, Source: "nmae: x"}},
 		{digits + " --set epochs=x", job.Problem{File: digits, Set: "epochs=x", Message: "epochs: expected an integer"}},
-		{digits + " --data-root " + t.TempDir(), job.Problem{File: digits, Line: 6, Column: 19, Message: "data.train.images: ",
+		{digits + " --data-root " + t.TempDir(), job.Problem{File: digits, Line: 8, Column: 19, Message: "data.train.images: ",
 			Source: "  train: {images: data/train-images-idx3-ubyte.gz, labels: data/train-labels-idx1-ubyte.gz}"}},
 		{"absent.yaml", job.Problem{File: "absent.yaml", Message: "job file: "}},
 	} {

@@ -42,7 +42,7 @@ func untrained(t *testing.T) (dir, job, path string) {
 	t.Helper()
 	dir = t.TempDir()
 	job = filepath.Join(dir, "job.yaml")
-	write(t, job, pricesJob)
+	write(t, job, "resolved: true\n"+pricesJob) // The model will record no training, like those of the first releases.
 	write(t, filepath.Join(dir, "prices.csv"), pricesCSV(1))
 	path = begin(t, job)
 	return dir, job, path

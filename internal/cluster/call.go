@@ -30,8 +30,8 @@ type Call struct {
 	// Leased means that the client supports leases (fencing tokens), and will confirm with [Collect] that it has saved
 	// the result. A client that does not ask for a lease does neither.
 	Leased bool `json:"leased,omitempty"`
-	// Digest and Scale are set if the job file contains "machines: all". Digest is a hash that identifies the job as
-	// the user wrote it. Scale is the override that replaced "machines: all" with concrete settings. If the user
+	// Digest is a hash that identifies the job as the user wrote it. Releases up to 0.12 set it only together with Scale.
+	// Scale is the override that replaced "machines: all" with concrete settings, if the job has that. If the user
 	// repeats the request, the same override is used again.
 	Digest string `json:"digest,omitempty"`
 	Scale  string `json:"scale,omitempty"`

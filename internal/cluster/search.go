@@ -124,8 +124,7 @@ type StartSearch struct {
 	Metric   string `json:"metric"`
 	Split    string `json:"split"`
 	Maximize bool   `json:"maximize,omitempty"`
-	// DefaultPrecision means that each trial uses the default precision for its job. Searches from releases up to 0.6
-	// lack this field, and their default is float32.
+	// DefaultPrecision is true unless release 0.6 or older began the search. Only a leader of release 0.12 reads it.
 	DefaultPrecision bool `json:"default_precision,omitempty"`
 }
 

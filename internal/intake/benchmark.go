@@ -33,10 +33,14 @@ func shorten(j *prepare.Job, b *pb.Benchmark) (*prepare.Job, error) {
 	if err != nil {
 		return nil, err
 	}
+	resolved, err := spec.Resolved()
+	if err != nil {
+		return nil, err
+	}
 
 	train := *j.Train.Manifest
 	train.Refit = nil
-	short, err := prepare.FitOutline(spec, j.Root, dataset.Manifests{Train: &train})
+	short, err := prepare.FitOutline(resolved, j.Root, dataset.Manifests{Train: &train})
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
@@ -194,13 +195,13 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		return nil, Missing(err)
 	}
 
-	// Read the data, fill in the defaults, and size the network. This is the slow part.
+	// Read the data, fill in the defaults unless the job is resolved, and size the network. This is the slow part.
 	j, err := prepare.Outline(ctx, spec, root)
 	if err != nil {
 		return nil, err
 	}
-	notes := append(j.Notes(), resolve.ClusterNotes(j, spec, available)...)
-	validations := resolve.SearchValidations(spec, j.Spec, j.Train.Manifest.Records)
+	notes := append(withClientNotes(r.Notes, j.Notes()), resolve.ClusterNotes(j, spec, available)...)
+	validations := resolve.SearchValidations(j.Spec, j.Train.Manifest.Records)
 	if r.Benchmark != nil {
 		if j, err = shorten(j, r.Benchmark); err != nil {
 			return nil, err
@@ -218,7 +219,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		validation = j.Validation.Manifest
 	}
 	texts := manifests.Encode(j.Train.Manifest, test, validation)
-	settings := slices.DeleteFunc(slices.Clone(r.Overrides), func(s string) bool { return s == defaults.DropField })
+	settings := slices.DeleteFunc(slices.Clone(r.Overrides), func(s string) bool { return s == defaults.DropVersion })
 	if r.Benchmark != nil {
 		settings = slices.Insert(settings, 0, benchmarkSetting)
 	}
@@ -243,7 +244,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		op.StartWarnings = search.StartWarnings(j.Warnings())
 		spec.PinWeights(j.Start.SHA256)
 	}
-	op.Spec = resolve.Text(spec)
+	op.Spec = spec.Text()
 	if op.ModelBytes, op.Base, err = modelSize(j); err != nil {
 		return nil, err
 	}
@@ -255,6 +256,18 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 		}
 	}
 	return op, nil
+}
+
+// withClientNotes returns the notes of a client that has resolved its job, followed by those of the leader that are new.
+// Nothing has validated the former, so their size is limited.
+func withClientNotes(client, own []string) (notes []string) {
+	const maxNotes, maxBytes = 64, 4096
+	for _, note := range client[:min(len(client), maxNotes)] {
+		if !slices.Contains(own, note) {
+			notes = append(notes, strings.ToValidUTF8(note[:min(len(note), maxBytes)], ""))
+		}
+	}
+	return append(notes, own...)
 }
 
 // sameFiles returns an error unless this machine has the job's files, with the digests that the client sent.

@@ -62,8 +62,8 @@ type Request struct {
 	// configured job of its baseline trial.
 	Search   *pb.SubmitSearchRequest
 	Resolved []byte
-	// Before07 is true if the hyperparameter search was started by a release before 0.7.
-	Before07 bool
+	// Earlier is the resolved job of an earlier release. It is an input of Intake.Repeats.
+	Earlier []byte
 	// Settings holds the overrides of one trial in a hyperparameter search. It is an input of Intake.IsBaseline.
 	Settings []string
 }
@@ -106,7 +106,7 @@ func New(kinds nn.Kinds, children child.Config, stall time.Duration, log *zap.Lo
 func Tasks(kinds nn.Kinds) []child.Handler {
 	reader := job.Reader{Kinds: kinds}
 	return []child.Handler{readStep().task(reader), compareStep().task(reader), checkStep().task(reader), searchStep().task(reader), baselineStep().task(reader),
-		sameSettingsStep().task(reader), unsearchedStep().task(reader), locateTask(reader), remakeTask(reader), shardBytesStep().task(reader), describeStep().task(reader)}
+		sameSettingsStep().task(reader), repeatsStep().task(reader), unsearchedStep().task(reader), locateTask(reader), remakeTask(reader), shardBytesStep().task(reader), describeStep().task(reader)}
 }
 
 // step is one of the operations on a submitted job, such as Read or Check, in a form that can run in a child process.

@@ -3,10 +3,13 @@ package intake
 import (
 	"bytes"
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // SameSettings reports whether the two fully configured jobs r.Job and r.Resolved are equivalent. They may differ in
@@ -17,20 +20,13 @@ func (in *Intake) SameSettings(ctx context.Context, r Request) (bool, error) {
 
 func sameSettingsStep() step[bool] {
 	return step[bool]{"same-settings", func(_ context.Context, reader job.Reader, r Request) (bool, error) {
-		// Up to version 0.11, an automatic job got an interval for its checkpoints. That does not affect its model, so a
-		// command that is repeated after an upgrade must still find the job.
-		hadInterval := !defaults.MarkOf(r.Resolved).Version.Table().SavesByTime && defaults.MarkOf(r.Job.JobYaml).Version.Table().SavesByTime
-
 		var normal [2][]byte
 		for i, text := range [][]byte{r.Job.JobYaml, r.Resolved} {
-			spec, err := reader.Decode(r.fileName(), text, nil)
+			resolved, err := reader.DecodeResolved(r.fileName(), text)
 			if err != nil {
 				return false, err
 			}
-			spec, err = resolve.OnAnyWorkers(spec)
-			if err == nil && hadInterval {
-				spec, err = spec.With(job.Setting{Path: "checkpoint"})
-			}
+			spec, err := resolve.OnAnyWorkers(resolved.Spec())
 			if err != nil {
 				return false, err
 			}
@@ -38,4 +34,41 @@ func sameSettingsStep() step[bool] {
 		}
 		return bytes.Equal(normal[0], normal[1]), nil
 	}}
+}
+
+// Repeats reports whether the request r.Job asks for the job r.Earlier, which an earlier release has resolved. r.Resolved
+// is what this release has made of the request.
+func (in *Intake) Repeats(ctx context.Context, r Request) (bool, error) {
+	return repeatsStep().call(ctx, in, in.quick, r)
+}
+
+func repeatsStep() step[bool] {
+	return step[bool]{"repeats", func(_ context.Context, reader job.Reader, r Request) (bool, error) {
+		asked := r.Job
+		if len(asked.WrittenYaml) > 0 {
+			asked = &pb.SubmitRequest{JobYaml: asked.WrittenYaml}
+		}
+		written, errWritten := decode(reader, asked)
+		old, errOld := reader.DecodeResolved(r.fileName(), r.Earlier)
+		now, errNow := reader.DecodeResolved(r.fileName(), r.Resolved)
+		if err := errors.Join(errWritten, errOld, errNow); err != nil {
+			return false, err
+		}
+		if defaults.Of(written).Resolved || mayHideOverrides(written, old.Spec(), now.Spec()) {
+			return false, nil
+		}
+		return resolve.DiffersByDefaults(written, old.Spec(), now.Spec()), nil
+	}}
+}
+
+// mayHideOverrides reports whether an old job may differ from today's because its user gave it further overrides. Up to
+// release 0.10, the cluster did not learn of the overrides of an automatic job. A difference in the fields that users
+// often override therefore proves nothing.
+func mayHideOverrides(written, old, now *job.Spec) bool {
+	if written.Auto == nil || defaults.Of(old).Version > defaults.Release010 {
+		return false
+	}
+	return slices.ContainsFunc(resolve.ChangedFields(old, now), func(field string) bool {
+		return !slices.Contains([]string{"data", "metrics", "tune_thresholds", "edition"}, field)
+	})
 }

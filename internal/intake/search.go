@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -18,8 +17,7 @@ type Search struct {
 	// Epochs and EarlyStop have the same meaning as in search.Study.
 	Epochs    int
 	EarlyStop bool
-	// JobYAML is the job file from which the trials are derived. It states a version of the job defaults, so that all
-	// trials get the same defaults as the baseline (the unchanged job).
+	// JobYAML is the job from which the trials are derived, if that is not the job of the request (see [search.Job.Since]).
 	JobYAML []byte
 }
 
@@ -36,9 +34,11 @@ func searchJob(reader job.Reader, r Request) *search.Job {
 
 func readSearch(_ context.Context, reader job.Reader, r Request) (s Search, err error) {
 	j := searchJob(reader, r)
-	if j.Resolved, err = reader.Decode(j.File, r.Resolved, nil); err != nil {
+	baseline, err := reader.DecodeResolved(j.File, r.Resolved)
+	if err != nil {
 		return s, err
 	}
+	j.Resolved = baseline.Spec()
 	section := r.Search.SearchYaml
 	if len(section) == 0 {
 		section = j.Text
@@ -48,11 +48,13 @@ func readSearch(_ context.Context, reader job.Reader, r Request) (s Search, err 
 	if s.Plan, err = search.Parse(section, int(r.Search.Trials), r.Search.Method); err != nil {
 		return s, err
 	}
+	if written, err := j.Trial(nil); err != nil || !defaults.Of(written).Resolved && defaults.Of(j.Resolved).Version != defaults.Newest {
+		j = j.Since(baseline)
+		s.JobYAML = j.Text
+	}
 	s.Warnings, err = j.Check(s.Plan)
 	study := j.Study(s.Plan, 0)
 	s.Objective, s.Epochs, s.EarlyStop = j.Objective(s.Plan), study.Epochs, study.EarlyStop
-	versions := resolve.SearchVersions(defaults.Of(j.Resolved).Version, r.Before07)
-	s.JobYAML = j.WithDefaults(versions[0]).Text
 	return s, err
 }
 

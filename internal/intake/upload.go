@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -37,7 +36,7 @@ func withUpload(reader job.Reader, spec *job.Spec, r *pb.SubmitRequest) (text []
 	if spec, err = pinCommits(spec, r.Upload); err != nil {
 		return nil, nil, err
 	}
-	return resolve.Text(spec), nil, nil
+	return spec.Text(), nil, nil
 }
 
 // pathsOf returns the files, folders and models that a job refers to. It omits the files that come from a named dataset

@@ -8,13 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/shortname"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/engine/objective"
-	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -35,12 +33,14 @@ func (j *Job) Trial(settings []string) (*job.Spec, error) {
 	return j.Reader.Decode(j.File, j.Text, slices.Concat(j.Overrides, settings))
 }
 
-// WithDefaults returns a copy of the job whose trials use the given version of the defaults, unless the job file states
-// a version itself.
-func (j *Job) WithDefaults(v defaults.Version) *Job {
-	marked := *j
-	marked.Text = defaults.Mark{Version: v}.AddTo(yamltext.Clean(j.Text))
-	return &marked
+// Since returns the job for the further trials of a search that another release began with the given baseline. Those
+// trials are that baseline with their overrides, because today's defaults would make them incomparable with the others.
+func (j *Job) Since(baseline job.Resolved) *Job {
+	// A trial may start from other weights. Ignore the error: removing a checksum keeps a job valid.
+	if baseline.Spec().Has("start.sha256") {
+		baseline, _ = baseline.With(job.Setting{Path: "start.sha256"})
+	}
+	return &Job{Reader: j.Reader, File: j.File, Text: baseline.Text(), Resolved: baseline.Spec()}
 }
 
 // IsBaseline reports whether a trial's settings leave the job unchanged.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
@@ -23,10 +22,12 @@ var ErrStopped = errors.New("stopped by successive halving")
 
 // Study runs a hyperparameter search and tracks its trials.
 type Study struct {
-	// Defaults is the version of the job defaults that the trials get. It is recorded in the study file.
-	Defaults defaults.Version
-	// Validated is true if the trials have a validation set. It is recorded in the study file too.
-	Validated bool
+	// Origin says how the search began. It is recorded in the study file.
+	Origin Origin
+	// KeepsStored makes Do continue the trials in File even if the hash of their search differs, provided that they suit
+	// the search's fields. That hash cannot be recomputed for a study of release 0.12 or older, so the caller must have
+	// checked that the job is the same.
+	KeepsStored bool
 	// ID identifies the study in the recorded runs of its trials. When Do resumes a study, it replaces ID with the
 	// stored value.
 	ID     string

@@ -25,14 +25,23 @@ type studyFile struct {
 	Version int    `json:"version"`
 	ID      string `json:"id,omitempty"`
 	Search  string `json:"search"` // the hash that identifies the search; see Study.key
-	// Defaults is the version of the job defaults that the trials get. It is 0 in files of releases up to 0.7.
-	Defaults defaults.Version `json:"defaults,omitempty"`
-	// Validated is true if the trials have a validation set. It is false in files of releases up to 0.11.
-	Validated bool `json:"validated,omitempty"`
+	Origin
 	// Data holds the digest of each data file. It is nil in study files from builds that did not record digests.
 	Data     map[string]string `json:"data,omitempty"`
 	Baseline Trial             `json:"baseline,omitzero"`
 	Trials   []Trial           `json:"trials"`
+}
+
+// Origin records how a search began, so that a later release can add trials that are comparable with the earlier ones.
+type Origin struct {
+	// Release is the release that began the search. It is 0 in files of releases up to 0.7.
+	Release defaults.Version `json:"defaults,omitempty"`
+	// Validated is true if the trials have a validation set. It is false in files of releases up to 0.11.
+	Validated bool `json:"validated,omitempty"`
+	// Asked is a digest of the job as the user wrote it, and Resolved is the resolved job of the baseline. Both are empty
+	// in files of releases up to 0.12.
+	Asked    string `json:"asked,omitempty"`
+	Resolved string `json:"resolved,omitempty"`
 }
 
 // ErrOther means that the study file belongs to a different search. The user must choose another file, or remove this
@@ -87,6 +96,9 @@ func (s *Study) load(ctx context.Context) (err error) {
 	}
 	var f studyFile
 	err = json.Unmarshal(text, &f)
+	if err == nil && s.KeepsStored && !s.matches(f.Search) && s.Search.hasSettings(f.Trials) {
+		f.Search = s.key(s.parallel())
+	}
 	if err == nil && s.matches(f.Search) {
 		err = f.check(len(s.Search.Fields))
 	}
@@ -179,7 +191,7 @@ func (s *Study) saveLocked() error {
 	if s.File == "" {
 		return nil
 	}
-	text, err := json.MarshalIndent(studyFile{Version: 1, ID: s.ID, Search: s.key(s.parallel()), Defaults: s.Defaults, Validated: s.Validated,
+	text, err := json.MarshalIndent(studyFile{Version: 1, ID: s.ID, Search: s.key(s.parallel()), Origin: s.Origin,
 		Data: s.data, Baseline: s.report.Baseline, Trials: s.report.Trials}, "", " ")
 	if err != nil {
 		return err
@@ -187,29 +199,29 @@ func (s *Study) saveLocked() error {
 	return atomicfile.Write(s.File, atomicfile.Bytes(append(text, '\n')))
 }
 
-// Beginning holds the versions of the job defaults and of the numerics with which a stored hyperparameter search was
-// started.
-type Beginning struct {
-	// Defaults is the version of the job defaults, or 0 if the study file does not record it.
-	Defaults defaults.Version
-	// Edition is the oldest numerics version among the results of the trials.
-	Edition uint32
-	// Validated is true if the study file records that the trials have a validation set.
-	Validated bool
-}
-
-// Begun returns the versions with which the search in a study file was started. It returns false if the file has no
-// successful trial or cannot be read. Study.Do reports read errors.
-func Begun(file string) (b Beginning, ok bool) {
-	var f studyFile
-	text, err := os.ReadFile(file)
-	if err != nil || json.Unmarshal(text, &f) != nil {
-		return b, false
-	}
-	for _, t := range f.Trials {
-		if t.Done && t.Error == "" && (!ok || t.Edition < b.Edition) {
-			b, ok = Beginning{f.Defaults, t.Edition, f.Validated}, true
+// hasSettings reports whether the search's fields give each of the trials its settings.
+func (s *Search) hasSettings(trials []Trial) bool {
+	for _, t := range trials {
+		if len(t.Places) != len(s.Fields) || len(t.Settings) != len(s.Fields) {
+			return false
+		}
+		for i, f := range s.Fields {
+			if value, _ := f.at(t.Places[i]); t.Settings[i] != f.Path+"="+value {
+				return false
+			}
 		}
 	}
-	return b, ok
+	return true
+}
+
+// Begun returns how the search in a study file began, and its trials. It returns false if the file has no successful
+// trial or cannot be read. Study.Do reports read errors.
+func Begun(file string) (Origin, Report, bool) {
+	var f studyFile
+	text, err := os.ReadFile(file)
+	if err != nil || json.Unmarshal(text, &f) != nil || f.Version != 1 {
+		return Origin{}, Report{}, false
+	}
+	succeeded := slices.ContainsFunc(f.Trials, func(t Trial) bool { return t.Done && t.Error == "" })
+	return f.Origin, Report{Baseline: f.Baseline, Trials: f.Trials}, succeeded
 }

@@ -22,10 +22,6 @@ func (s Sibling) Compare(dataDir string, onlyFinished bool) (repeated, missing i
 	return siblings.Sibling(s).Compare(dataDir, onlyFinished)
 }
 
-// EarlierReleases returns the names of the older releases with whose defaults the sibling's unfinished jobs were
-// resolved. A client must use the same defaults to submit such a job again.
-func (s Sibling) EarlierReleases() []string { return siblings.Sibling(s).EarlierReleases() }
-
 // DeletedJobs returns the number of jobs that have been deleted from the sibling.
 func (s Sibling) DeletedJobs() int { return len(siblings.Deleted(s.DataDir)) }
 

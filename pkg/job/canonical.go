@@ -3,6 +3,8 @@ package job
 import (
 	"fmt"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 )
 
 // render formats a parsed job file as YAML text, such that parsing the text gives the same tree again. Top-level fields
@@ -103,7 +105,7 @@ func (s *Spec) Commented(comments map[string]string) []byte {
 			b.Write(render(&node{entries: []entry{e}}))
 		}
 	}
-	return []byte(strings.TrimLeft(b.String(), "\n"))
+	return jobtext.Portable([]byte(strings.TrimLeft(b.String(), "\n")))
 }
 
 // block writes a mapping in YAML block style, with one field per line.

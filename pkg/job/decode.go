@@ -41,31 +41,50 @@ func Decode(file string, text []byte, overrides []string) (*Spec, error) {
 // Decode does not read the data, so it cannot check shapes or whether files exist. See [Spec.CheckInput] and
 // [Spec.Explain] for those checks.
 func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, error) {
+	written, ps := r.parse(file, text)
+	if written == nil {
+		return nil, ps.err()
+	}
+	spec, err := written.decodeWith(overrides, ps)
+	if err != nil {
+		return nil, err
+	}
+	return spec.withMark(written)
+}
+
+// parse parses a job file without validating it. It returns nil if the problems leave nothing to validate.
+func (r Reader) parse(file string, text []byte) (*source, *problems) {
 	text = yamltext.Clean(text)
 	ps := newProblems(file, text)
 	root := parseJob(text, ps)
 	if root == nil {
-		return nil, ps.err()
+		return nil, ps
 	}
 	if root.kind == scalarKind && root.value == nil {
 		root.kind = mappingKind
 	}
 	if root.kind != mappingKind {
 		ps.add(root.at, "a job file must be a YAML mapping with fields such as name, data and model, but this one is %s", root.describe())
-		return nil, ps.err()
+		return nil, ps
 	}
 	root.remove("search") // Only "lockstep tune" reads the search section, so it is not part of the job.
-	r.override(root, overrides, ps)
-	defaultFormat(root)
-	autoFormat(root)
-	r.restoreTexts(root)
-	checkStoredSize(root, len(text), ps)
-	return source{file: file, text: text, root: root, reader: r, record: recordOf(text, root)}.decode(ps)
+	return &source{file: file, text: text, root: root, reader: r}, ps
+}
+
+// decodeWith applies overrides to a copy of the parsed job file, and then decodes it.
+func (s source) decodeWith(overrides []string, ps *problems) (*Spec, error) {
+	s.root = s.root.clone()
+	s.reader.override(s.root, overrides, ps)
+	defaultFormat(s.root)
+	autoFormat(s.root)
+	s.reader.restoreTexts(s.root)
+	checkStoredSize(s.root, len(s.text), ps)
+	return s.decode(ps)
 }
 
 // decode validates the parsed job file and builds its Spec.
 func (s source) decode(ps *problems) (*Spec, error) {
-	if !s.readVersion(ps) || !checkEdition(s.root, ps) {
+	if !checkVersion(s.root, ps) || !checkEdition(s.root, ps) {
 		return nil, ps.err()
 	}
 

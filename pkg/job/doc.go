@@ -9,7 +9,8 @@
 //	problem     an error in a job file, with its line and column
 //	catalogue   the list of layers, losses, data formats and so on that packages nn and dataset offer
 //	short form  an abbreviation such as "adam: 0.01", which stands for "adam: {lr: 0.01}"
-//	resolve     to fill in the settings that a job leaves open, which package prepare does
+//	resolve     to fill in the settings that a job leaves open, which package prepare does;
+//	            the result is a [Resolved] job, which never gets a default again
 //	pin         to record the configuration and checksum of a pretrained model in the job
 //
 // # From text to plan

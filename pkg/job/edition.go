@@ -46,7 +46,8 @@ func (d *decoder) edition() int {
 		return cmp.Or(stated, edition.First)
 	}
 
-	if stated == edition.First {
+	// The first edition differs from the next four only in its int8 products.
+	if stated == edition.First && d.Text("precision") != "float32" {
 		d.fail("edition", "is %d, but %s needs edition %d. Remove that setting, or remove `edition` so that lockstep chooses "+
 			"a suitable one", stated, field, needed)
 	}
@@ -139,4 +140,12 @@ func (s *Spec) hasOutlierChannels() bool {
 	given := len(s.Pretrained) > 0 || s.Start.Weights != ""
 	traits := edition.Job{QuantizedStart: given && (s.Net.Int8 || s.Net.Mixed)}
 	return edition.OutlierChannels.In(s.Edition) && edition.OutlierChannels.Touches(traits)
+}
+
+// WithoutImpliedEdition returns the job without its field "edition", if the job has the same edition without it.
+func (s *Spec) WithoutImpliedEdition() *Spec {
+	if implied, err := s.With(Setting{Path: "edition"}); err == nil && implied.Edition == s.Edition {
+		return implied
+	}
+	return s
 }

@@ -9,8 +9,8 @@ import (
 
 func TestFeedExcludesFields(t *testing.T) {
 	for setting, want := range map[string]string{
-		"edition=9":                       "feed needs edition 10",
-		"edition=9; scale={machines: 2}":  "needs edition 11",
+		"edition=9; precision=mixed":                      "feed needs edition 10",
+		"edition=9; precision=mixed; scale={machines: 2}": "needs edition 11",
 		"draws=2":                         "Remove this setting or `feed`",
 		"data.validation={fraction: 0.1}": "must be a separate file",
 		"feed={}":                         "steps_per_epoch",

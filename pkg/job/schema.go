@@ -20,11 +20,14 @@ func Schema() []nn.Field {
 	return []nn.Field{
 		{Name: "name", Type: nn.TypeText, Required: true, Summary: "a short name for the job, which job IDs and file names begin with"},
 		{Name: "version", Type: nn.TypeText, Values: defaults.Releases(),
-			Summary: "pins the job to the defaults, data parsing and arithmetic of a lockstep release, so that later releases train the same model. " +
-				"The default is the newest release. A job file that leaves no setting for lockstep to choose is treated as version 0.7"},
+			Summary: "the release of lockstep that the job was written for. It selects no defaults: a job that is not resolved gets those of the " +
+				"installed release. You can leave this out"},
+		{Name: "resolved", Type: nn.TypeBoolean,
+			Summary: "marks a job whose settings have all been decided, as `lockstep validate --resolved` prints it. Such a job gets no defaults, " +
+				"and trains the same model in every later release"},
 		{Name: "edition", Type: nn.TypeInteger, Min: bound(edition.First),
-			Summary: "the revision of lockstep's arithmetic that the job uses. You normally leave this out, because lockstep derives it from `version` " +
-				"and from the features that the job needs"},
+			Summary: "the revision of lockstep's arithmetic that the job uses. You normally leave this out, and lockstep chooses the edition that " +
+				"the job needs"},
 		{Name: "seed", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1 << 64),
 			Summary: "seeds weight initialization, dropout, augmentation and shuffling"},
 		{Name: "priority", Type: nn.TypeInteger, Default: 0, Min: bound(-1000), Max: bound(1000),
@@ -48,7 +51,7 @@ func Schema() []nn.Field {
 				"shuffling off"},
 		{Name: "preshuffle", Type: nn.TypeBoolean, Default: false,
 			Summary: "shuffles the whole training set once before training, unless `shuffle` is `none`. The shuffle in each epoch works on blocks of " +
-				"about 64 MiB or a million records, whichever is less. That is not enough to mix a large file that is sorted by class or date. From version 0.9 on, lockstep turns this on for " +
+				"about 64 MiB or a million records, whichever is less. That is not enough to mix a large file that is sorted by class or date. lockstep turns this on for " +
 				"training sets that are larger than one block"},
 		{Name: "drop_last", Type: nn.TypeBoolean, Default: false, Summary: "skips the last batch of an epoch if that batch is not full"},
 		{Name: "draws", Type: nn.TypeInteger, Min: bound(1), Max: bound(1e6),
@@ -89,13 +92,13 @@ func Schema() []nn.Field {
 			Summary: "early stopping: ends the job when its evaluations stop improving"},
 		{Name: "shared_prefix", Type: nn.TypeMapping, Fields: prefixFields(),
 			Summary: "speeds up the training of a language model whose records begin with the same tokens, such as a system prompt. Each step computes " +
-				"that prefix only once. From version 0.11 on, lockstep turns this on by default if it saves time and needs little extra memory"},
+				"that prefix only once. lockstep turns this on by default if it saves time and needs little extra memory"},
 		{Name: "calibrate", Type: nn.TypeBoolean, Default: false,
 			Summary: "calibrates the model after training. A classifier's probabilities are calibrated by temperature scaling, and the intervals of " +
 				"the `quantile` loss by conformal prediction"},
 		{Name: "tune_thresholds", Type: nn.TypeBoolean,
 			Summary: "chooses the decision thresholds of a multi-label classifier after training, for the best `micro_f1` on the validation set. A job " +
-				"without that set uses a sample of its training records. From version 0.12 on, this is the default for tables. Otherwise all thresholds are 0.5"},
+				"without that set uses a sample of its training records. This is the default for tables. Otherwise all thresholds are 0.5"},
 		{Name: "score_answers", Type: nn.TypeInteger, Min: bound(0), Max: bound(1e5),
 			Summary: "the number of held-out records on which to score a language model's generated answers, for both the original and the fine-tuned " +
 				"model. The records are sampled from the test set, or from the validation set if there is no test set. The model file stores the scores, but " +

@@ -1,7 +1,6 @@
 package job
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -21,14 +20,13 @@ func TestEveryReleaseIsAVersion(t *testing.T) {
 
 func TestVersion(t *testing.T) {
 	for lines, want := range map[string]defaults.Mark{
-		``:                {},
-		`version: "0.9"`:  {Version: defaults.Release09},
-		`version: 0.7`:    {Version: defaults.Release07},
-		`version: 0.90`:   {Version: defaults.Release09},
-		`version: 0.10`:   {Version: defaults.Release010},
-		`version: "0.10"`: {Version: defaults.Release010},
-		"version: 0.9\n# lockstep: resolved with defaults 3": {Version: defaults.Release09},
-		"version: 0.8\n# lockstep: resolved with defaults 3": {Version: defaults.Release08, Resolved: true},
+		``:                       {},
+		`version: "0.9"`:         {Version: defaults.Release09},
+		`version: 0.7`:           {Version: defaults.Release07},
+		`version: 0.90`:          {Version: defaults.Release09},
+		`version: 0.10`:          {Version: defaults.Release010},
+		`version: "0.10"`:        {Version: defaults.Release010},
+		"# lockstep: defaults 3": {Version: defaults.Release08},
 	} {
 		spec, err := Decode("job.yaml", []byte(automatic+lines), nil)
 		if err != nil {
@@ -73,21 +71,6 @@ func TestAWrongVersionIsTheOnlyProblem(t *testing.T) {
 	}
 }
 
-func TestMisspelledMarksAreNamed(t *testing.T) {
-	for line, named := range map[string]bool{
-		"#lockstep: defaults 2": true, "  # lockstep: defaults 2": true, "# Lockstep defaults: 2": true, "seed: 1 # lockstep: default 2": true,
-		"# lockstep: defaults 2": false, "# lockstep train job.yaml --workers 2": false,
-	} {
-		spec, err := Decode("job.yaml", []byte(automatic+line), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if notes := fmt.Sprint(defaults.Of(spec).Notes); (strings.Contains(notes, "line 3") && strings.Contains(notes, "0.7")) != named {
-			t.Errorf("%q has the notes %s", line, notes)
-		}
-	}
-}
-
 func TestFilesMeanTheSameInBothVersionsOfYAML(t *testing.T) {
 	const (
 		stored = "data: {target: y, positive: yes, columns: {NO: text, 7: text, 2020-01-02: date, e5: text, \"a: 1e5\": text}, header: true}\n" +
@@ -96,9 +79,8 @@ func TestFilesMeanTheSameInBothVersionsOfYAML(t *testing.T) {
 			"\noptimizer: {adam: {lr: 5.0e-05, epsilon: 1.5e-08}}\n"
 	)
 	for mark, want := range map[string]string{
-		"# lockstep: resolved with defaults 4\n": "version: \"0.9\"\n" + portable,
-		"# lockstep: defaults 3\n":               "version: \"0.8\"\n" + portable + "edition: 10\n",
-		"# lockstep: resolved with defaults 3\n": portable + "edition: 10\n# lockstep: resolved with defaults 3\n",
+		"# lockstep: resolved with defaults 4\n": "version: \"0.9\"\nresolved: true\n" + portable + "edition: 10\n",
+		"":                                       portable + "edition: 10\n",
 	} {
 		if got := string(jobtext.File([]byte(stored + mark))); got != want {
 			t.Errorf("got\n%swant\n%s", got, want)

@@ -168,7 +168,7 @@ func loans(t *testing.T) (dir string) {
 }
 
 const loansJob = `name: loans
-data: {format: csv, train: t.csv, validation: {fraction: 0.3}, test: {fraction: 0.3}, target: loan, columns: {loan: category}}
+data: {format: csv, train: t.csv, validation: {fraction: 0.3}, test: {fraction: 0.3}, splitter: 2, target: loan, columns: {loan: category}}
 model: [dense: 2]
 loss: cross_entropy
 optimizer: {adam: {lr: 0.1}}

@@ -71,7 +71,7 @@ func TestLossOfOneOutput(t *testing.T) {
 func TestLossReadsSeveralOutputsForANumber(t *testing.T) {
 	model, err1 := op.Model(op.Dense(op.Input("input"), 2))
 	loss, err2 := op.Loss("squares", op.Numbers, func(y, t op.Value) op.Value { return op.Mul(op.Sub(y, t), op.Sub(y, t)) })
-	j := lockstep.Job{Text: sides, DataRoot: table(t), Model: model, Loss: loss, Set: []string{"data.target=x", "metrics=null"}}
+	j := lockstep.Job{Text: sides, DataRoot: table(t), Model: model, Loss: loss, Set: []string{"data.target=x", "metrics=null", "data.splitter=2"}}
 	r, err := lockstep.Train(t.Context(), j, filepath.Join(j.DataRoot, "m.safetensors"), lockstep.Options{})
 	if err = errors.Join(err1, err2, err); err != nil {
 		t.Fatal(err)

@@ -129,10 +129,10 @@ func TestContinuedLabelsKeepTheirOrder(t *testing.T) {
 	}
 }
 
-func TestLabelsOfVersion011KeepOneHalf(t *testing.T) {
+func TestLabelsWithoutTunedThresholdsKeepOneHalf(t *testing.T) {
 	t.Parallel()
 	lists, columns := labelTables(t)
-	old := []string{"epochs=1", `version="0.11"`}
+	old := []string{"epochs=1", "tune_thresholds=false"}
 	_, file := train(t, lockstep.Job{File: lists, Target: "tags", Set: old}, lockstep.Options{Workers: 1})
 	if got := open(t, file, model.Options{}).Labels(); got[0].Threshold != 0.5 {
 		t.Errorf("the labels are %v", got)
@@ -141,7 +141,7 @@ func TestLabelsOfVersion011KeepOneHalf(t *testing.T) {
 		t.Error("a model without thresholds accepts auto")
 	}
 
-	_, file = train(t, lockstep.Job{File: columns, Target: "a,b,c", Set: old}, lockstep.Options{Workers: 1})
+	_, file = train(t, lockstep.Job{File: columns, Target: "a,b,c", Set: append(old, "data.columns={a: category, b: category, c: category}")}, lockstep.Options{Workers: 1})
 	if got := open(t, file, model.Options{}).Outputs(); len(got) != 3 {
 		t.Errorf("three columns give the outputs %v", got)
 	}
@@ -150,8 +150,7 @@ func TestLabelsOfVersion011KeepOneHalf(t *testing.T) {
 func TestThresholdsWithoutValidationUseTrainingRecords(t *testing.T) {
 	t.Parallel()
 	lists, _ := labelTables(t)
-	const text = `version: "0.12"
-name: tags
+	const text = `name: tags
 data: {format: csv, train: lists.csv, target: tags, columns: {tags: list}}
 model: [dense, sigmoid]
 loss: binary_cross_entropy

@@ -74,24 +74,21 @@ func TestAWeakTextIsLearned(t *testing.T) {
 	})
 
 	got, _ := trainTextTable(t, dir)
-	old, _ := trainTextTable(t, dir, "version=0.8", "data.columns.review=text")
-	if auc := got.Metrics["roc_auc"]; auc < max(old.Metrics["roc_auc"]-0.05, 0.7) {
-		t.Errorf("the AUC is %.3f, and %.3f without regularization", auc, old.Metrics["roc_auc"])
+	if auc := got.Metrics["roc_auc"]; auc < 0.7 {
+		t.Errorf("the AUC is %.3f", auc)
 	}
 }
 
-func TestAutomaticJobsStartFromTextModelsOfEachVersion(t *testing.T) {
+func TestAutomaticJobsStartFromTextModels(t *testing.T) {
 	tier.From(t, tier.CI)
 	t.Parallel()
 	dir := textTables(t, "review,hour,y", 100, func(r *rand.Rand) string {
 		return fmt.Sprintf("%s %s %s,%d,%.2f", wordNumber(r.IntN(20)), wordNumber(r.IntN(20)), wordNumber(r.IntN(20)), r.IntN(24), r.Float64())
 	})
-	for _, version := range []string{"0.8", "0.9"} {
-		first, file := trainTextTable(t, dir, "version="+version, "epochs=1", "data.columns.review=text")
-		again, _ := trainTextTable(t, dir, "start.weights="+file, "epochs=1", "optimizer.adamw.lr=0")
-		if diff := again.Metrics["rmse"] - first.Metrics["rmse"]; diff > 1e-6 || diff < -1e-6 {
-			t.Errorf("the model of %s has %v, and then %v", version, first.Metrics, again.Metrics)
-		}
+	first, file := trainTextTable(t, dir, "epochs=1", "data.columns.review=text")
+	again, _ := trainTextTable(t, dir, "start.weights="+file, "epochs=1", "optimizer.adamw.lr=0")
+	if diff := again.Metrics["rmse"] - first.Metrics["rmse"]; diff > 1e-6 || diff < -1e-6 {
+		t.Errorf("the model has %v, and then %v", first.Metrics, again.Metrics)
 	}
 }
 

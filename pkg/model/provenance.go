@@ -67,13 +67,17 @@ func DigestOf(m *shard.Manifest) DataDigest {
 
 // ProvenanceOf returns the provenance of the model that a job trains. It is intended only for use within this module.
 func ProvenanceOf(j *prepare.Job) (*Provenance, error) {
-	spec, err := job.Reader{Kinds: j.Spec.Net.Custom}.Decode("model", j.Spec.Canonical(), nil)
+	resolved, err := j.Spec.Resolved()
 	if err == nil {
-		spec, err = spec.With(append(anonymous(spec), laneStatistics(j)...)...)
+		resolved, err = job.Reader{Kinds: j.Spec.Net.Custom}.DecodeResolved("model", resolved.Text())
+	}
+	if err == nil {
+		resolved, err = resolved.With(append(anonymous(resolved.Spec()), laneStatistics(j)...)...)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("provenance: %w", err)
 	}
+	spec := resolved.Spec()
 	p := &Provenance{Edition: spec.Edition, Job: string(spec.Canonical()), Data: map[shard.Split]DataDigest{}}
 	for name, s := range j.Splits() {
 		d := DigestOf(s.Manifest)
@@ -100,7 +104,7 @@ func (p *Provenance) Metadata(spec *job.Spec, data *shard.Manifest) (map[string]
 // anonymous returns settings that remove from a job everything that does not affect its weights, such as its name, its
 // workers and its local paths.
 func anonymous(spec *job.Spec) []job.Setting {
-	set := []job.Setting{{Path: "name", Value: "model"}, {Path: "version"}, {Path: "priority"}, {Path: "workers"}, {Path: "checkpoint"}, {Path: "data.name"},
+	set := []job.Setting{{Path: "name", Value: "model"}, {Path: "priority"}, {Path: "workers"}, {Path: "checkpoint"}, {Path: "data.name"},
 		{Path: "data.rules", Value: startmodel.StateRules(spec, spec.Edition)}, statedEdition(spec)}
 	for field := range Paths(spec) {
 		set = append(set, job.Setting{Path: field, Value: Unnamed})
@@ -158,11 +162,8 @@ func (m *Model) TrainingJob() *job.Spec {
 	if m.parts.Provenance == nil {
 		return nil
 	}
-	spec, err := job.Reader{Kinds: m.parts.Job.Net.Custom}.Decode("model", []byte(m.parts.Provenance.Job), nil)
-	if err != nil {
-		return nil
-	}
-	return spec
+	resolved, _ := job.Reader{Kinds: m.parts.Job.Net.Custom}.DecodeResolved("model", []byte(m.parts.Provenance.Job))
+	return resolved.Spec()
 }
 
 // Provenance returns how the model was trained. It returns ErrNoProvenance if the file does not record that.

@@ -175,7 +175,6 @@ func TestKnownPromptsAreAddedOnce(t *testing.T) {
 		{e5, "seed=1", "query: ", "passage: "},
 		{e5, "data.train=prompted.jsonl", "", ""},
 		{e5, `data.prompts={default: ""}`, "", ""},
-		{e5, `version="0.11"`, "", ""},
 		{"hf://acme/e5-small-v2-other", "seed=1", "", ""},
 	} {
 		fit := checked(retrievalJob(t, root, c.model, c.setting))(t).Train.Manifest.Fit

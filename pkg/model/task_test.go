@@ -104,7 +104,6 @@ func TestLossAndMetricsFollowTheTarget(t *testing.T) {
 		{plain, "target: tags, " + one + ", tags: list}", "loss=mse", "mse", "scores instead of probabilities"},
 		{plain, "target: [a, b], " + one + "}", "loss=binary_cross_entropy", "binary_cross_entropy micro_f1", ""},
 		{plain, "target: [a, b], " + one + "}", "seed=1", "binary_cross_entropy micro_f1", ""},
-		{plain, "target: [a, b], " + one + "}", `version="0.11"`, "mse rmse mae", "use `--set loss=binary_cross_entropy` if the targets are labels"},
 		{plain, "target: class, " + one + "}", keep, "cross_entropy accuracy", ""},
 		{multi, "target: tags, " + one + "}", keep, "binary_cross_entropy micro_f1", ""},
 		{multi, "target: [a, b, c], " + one + "}", keep, "binary_cross_entropy micro_f1", ""},

@@ -117,7 +117,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 // accepted the job. It does not load any weights.
 func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 	decoding := dataset.Decoding{Cache: w.config.DataCache, Threads: w.dataThreads}
-	spec, err := job.Reader{Kinds: w.config.Kinds, Scope: from.scope, Decoding: decoding}.Decode(a.JobId, a.SpecYaml, nil)
+	resolved, err := job.Reader{Kinds: w.config.Kinds, Scope: from.scope, Decoding: decoding}.DecodeResolved(a.JobId, a.SpecYaml)
 	if err != nil {
 		return nil, local("this worker cannot use the job file: %w", err)
 	}
@@ -125,7 +125,7 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 	if err != nil {
 		return nil, local("data: %w", err)
 	}
-	j, err := prepare.FitOutline(spec, from.root, dataset.Manifests{Train: all[0], Test: all[1], Validation: all[2]})
+	j, err := prepare.FitOutline(resolved, from.root, dataset.Manifests{Train: all[0], Test: all[1], Validation: all[2]})
 	if err != nil {
 		return nil, local("this worker cannot use the job file: %w", err)
 	}

@@ -3,69 +3,77 @@ package defaults
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
-// Mark records which version of the defaults applies to a job, and whether they have already been filled in (resolved).
-// A job file without a mark has the zero value.
+// Version identifies a release in stored jobs and searches. Release 0.6 has version 1, and each later release has the
+// next number. The zero value means that the release is unknown.
+type Version int
+
+// These are the versions of the releases whose stored jobs differ in their form.
+const (
+	Release06  Version = 1
+	Release07  Version = 2
+	Release08  Version = 3
+	Release09  Version = 4 // the first release that writes resolved jobs in normal form
+	Release010 Version = 5
+	Release012 Version = 7 // the last release whose resolved files lack the field "resolved"
+
+	// Newest is the version of this release.
+	Newest Version = buildinfo.FeatureLevel - 7
+)
+
+// Release returns the name of the version, such as "0.9".
+func (v Version) Release() string { return fmt.Sprint("0.", int(v)+5) }
+
+// Releases returns the names of all versions, from Release06 to Newest.
+func Releases() (names []string) {
+	for v := Release06; v <= Newest; v++ {
+		names = append(names, v.Release())
+	}
+	return names
+}
+
+// Mark records whether a job is resolved, and by which release.
 //
-// Users state the version in the job's version field. Within a cluster the mark is a YAML comment instead, because the
-// workers and coordinators of release 0.8 reject that field. Release 0.8 also wrote the comment into users' files.
+// In a file for users, the fields "resolved" and "version" hold the mark. In requests, in the Raft log and in
+// checkpoints it is the comment "# lockstep: resolved with defaults N" instead, because release 0.12 rejects the field.
+// Without the words "resolved with", the comment asks a coordinator of that release for its defaults of version N.
 type Mark struct {
 	Version  Version
 	Resolved bool
 }
 
-// EndsDefaults reports whether a job with this mark must be protected from further defaults for its precision,
-// calibration, data rules or numerics version. That applies only to a job whose defaults have already been filled in,
-// and only if its version predates Table.NormalForm or is too new for this program. For other such jobs, filling in the
-// defaults again changes nothing anyway.
-func (m Mark) EndsDefaults() bool {
-	return m.Resolved && (m.Version > Newest || !m.Version.Table().NormalForm)
-}
-
-// DropField is the override that removes the version field from a job file. It is applied when the version has been
-// moved into a comment such as "# lockstep: defaults 3" (see Mark).
-const DropField = "version=null"
-
-const markPrefix = "# lockstep: "
-
-var markLine = regexp.MustCompile(`(?m)^` + markPrefix + `(resolved with )?defaults ([1-9]\d{0,3})[ \r]*$`)
-
-// MarkOf parses the first mark comment in a job file, such as "# lockstep: defaults 3". It returns the zero Mark if
-// there is none.
+// MarkOf returns the mark in the comments of a job's text, or the zero Mark if there is none.
 func MarkOf(text []byte) Mark {
-	if !bytes.Contains(text, []byte(markPrefix)) { // This check is much faster than the regular expression.
-		return Mark{}
+	for line := range bytes.Lines(text) {
+		if m := ParseMark(line); m.Version != 0 {
+			return m
+		}
 	}
-	found := markLine.FindSubmatch(text)
-	if found == nil {
-		return Mark{}
-	}
-	version, _ := strconv.Atoi(string(found[2])) // The pattern allows at most four digits, so this cannot fail.
-	return Mark{Version: Version(version), Resolved: found[1] != nil}
+	return Mark{}
 }
 
-// Unmarked returns a job file without its version comments, such as "# lockstep: defaults 3". Line numbers are
-// preserved.
-func Unmarked(text []byte) []byte { return markLine.ReplaceAll(text, nil) }
-
-var markLike = regexp.MustCompile(`#[ \t]*(?:[lL]ockstep|LOCKSTEP).{0,20}(?:[dD]ef|DEF)[a-zA-Z]*[ \t:=]*(\d{1,4})`)
-
-// MisspelledMark looks for a comment that resembles the mark "# lockstep: defaults N". It returns the comment's line
-// number, or 0 if there is none, and the version that the comment seems to mean.
-func MisspelledMark(text []byte) (line int, meant Version) {
-	at := markLike.FindSubmatchIndex(text)
-	if at == nil {
-		return 0, 0
+// ParseMark returns the mark that a line of text holds, or the zero Mark if it is any other line.
+func ParseMark(line []byte) Mark {
+	rest, isMark := bytes.CutPrefix(line, []byte("# lockstep: "))
+	if !isMark {
+		return Mark{}
 	}
-	version, _ := strconv.Atoi(string(text[at[2]:at[3]])) // The pattern allows at most four digits, so this cannot fail.
-	return 1 + bytes.Count(text[:at[0]], []byte("\n")), Version(version)
+	words, resolved := strings.CutPrefix(strings.TrimRight(string(rest), " \r\n"), "resolved with ")
+	digits, isMark := strings.CutPrefix(words, "defaults ")
+	number, err := strconv.ParseUint(digits, 10, 12)
+	if !isMark || err != nil || number == 0 {
+		return Mark{}
+	}
+	return Mark{Version: Version(number), Resolved: resolved}
 }
 
-// AddTo appends the version of the defaults to a job file, as a comment such as "# lockstep: defaults 3", unless the
-// file already has such a comment. The comment goes at the end so that line numbers are preserved.
+// AddTo appends the mark to a job's text as a comment, unless the text already has one. The comment goes at the end so
+// that line numbers are preserved.
 func (m Mark) AddTo(text []byte) []byte {
 	if m.Version == 0 || MarkOf(text).Version != 0 {
 		return text
@@ -74,5 +82,9 @@ func (m Mark) AddTo(text []byte) []byte {
 	if m.Resolved {
 		state = "resolved with "
 	}
-	return fmt.Appendf(nil, "%s\n%s%sdefaults %d\n", bytes.TrimSuffix(text, []byte("\n")), markPrefix, state, m.Version)
+	return fmt.Appendf(nil, "%s\n# lockstep: %sdefaults %d\n", bytes.TrimSuffix(text, []byte("\n")), state, m.Version)
 }
+
+// DropVersion is the override that removes the field "version". A client sends it together with a mark, because the
+// previous release may not know the version. It is not a setting of the user.
+const DropVersion = "version=null"

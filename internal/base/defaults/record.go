@@ -7,9 +7,12 @@ const Key = "#defaults"
 // Record describes how a job was resolved: which settings were filled in, and why. Copies of a job share the record's
 // maps and slices, so they must never be modified.
 type Record struct {
-	// Mark holds the version of the job's defaults, and whether they have been filled in. It is the only part of the
-	// record that is stored in a job file.
+	// Mark says whether the job is resolved, and by which release. It is the only part of the record that is stored with
+	// a job. For a job that is not resolved, Version is the release that its file names, or 0.
 	Mark
+	// LacksEdition is true for a resolved job from a file of releases 0.9 to 0.12 that states no edition. Those releases
+	// left it out, so it must be derived from the job's network.
+	LacksEdition bool
 	// Chosen holds the settings that were chosen automatically and not by the user, keyed by field path.
 	Chosen map[string]Setting
 	// Reasons explains the automatic choices of the current stage of filling in defaults, keyed by field path. An entry

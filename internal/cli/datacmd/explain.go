@@ -1,13 +1,11 @@
 package datacmd
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/wrap"
@@ -34,7 +32,6 @@ func printExplained(out io.Writer, spec *job.Spec) error {
 		return err
 	}
 
-	fmt.Fprintln(out, "\n"+cmp.Or(spellingNote(spec), "the job has version "+defaults.Of(spec).Version.Release()))
 	printSideEffects(out, spec)
 	return nil
 }
@@ -56,18 +53,6 @@ func printSettings(out io.Writer, rows [][]string, width int) error {
 		lines[i] = strings.TrimRight(lines[i], " ")
 	}
 	return display.Lines(out, lines)
-}
-
-// spellingNote returns a warning if the job's version field selects the rules of an old release, under which the job's
-// hashes depend on the order and spelling of its fields. It returns "" for newer versions, which normalize the job
-// before hashing it.
-func spellingNote(spec *job.Spec) string {
-	v := defaults.Of(spec).Version
-	if v.Table().NormalForm {
-		return ""
-	}
-	return fmt.Sprintf("the job has version %s, whose hashes depend on the order and spelling of fields; %s removes that dependence",
-		v.Release(), remedy.Set("version", defaults.Newest.Release()))
 }
 
 // printSideEffects prints notes about defaults that changed as a consequence of the job's explicit settings.

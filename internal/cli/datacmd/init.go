@@ -12,9 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/filekind"
-	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
@@ -90,10 +88,9 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	if spec, err = resolve.TrimAdjust(spec); err != nil {
 		return err
 	}
-	spec = resolve.Versioned(spec)
 	comments := jobComments(f.Table)
 	maps.Copy(comments, tasks.Of(spec).Comments)
-	text := jobtext.File(defaults.Of(spec).AddTo(spec.Commented(comments)))
+	text := spec.Commented(comments)
 	if out == "" {
 		_, err := display.Raw(cmd.OutOrStdout()).Write(text)
 		return err

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
+	"github.com/lockstep-ml/lockstep/internal/base/jobtext"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -55,11 +55,13 @@ func printResolved(out io.Writer, spec *job.Spec) error {
 	if spec.Net.Prefix != nil {
 		// Without its tokens the field could be an empty mapping, which looks as if the job had no prefix.
 		omit = append(omit, job.Setting{Path: "shared_prefix", Value: true})
+	} else if spec.Data.Format == "language" {
+		omit = append(omit, job.Setting{Path: "shared_prefix", Value: false})
 	}
 	short, err := spec.With(omit...)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, "\nthe job with its defaults:\n  %s\n", strings.ReplaceAll(strings.TrimSpace(string(resolve.File(short))), "\n", "\n  "))
+	_, err = fmt.Fprintf(out, "\nthe job with its defaults:\n  %s\n", strings.ReplaceAll(strings.TrimSpace(string(jobtext.Portable(short.Canonical()))), "\n", "\n  "))
 	return err
 }

@@ -100,7 +100,7 @@ func NewValidate(r job.Reader) *cobra.Command {
 				return printExplained(out, c.Spec)
 			case resolved:
 				printSideEffects(f.Warnings(), c.Spec)
-				_, err := display.Raw(out).Write(resolve.File(c.Spec))
+				_, err := display.Raw(out).Write(c.Spec.File())
 				return err
 			}
 			return errors.Join(PrintTypes(&f, out), printChecked(c, out, layers))
@@ -245,7 +245,7 @@ func viewChecked(c *jobfile.Checked) checkedView {
 	}
 	var resolved string
 	if len(c.Spec.Pretrained) > 0 || c.Automatic || c.Spec.Scale != nil || c.Spec.Net.Optimizer.Kind == "muon" {
-		resolved = string(resolve.File(c.Spec))
+		resolved = string(c.Spec.File())
 	}
 	return checkedView{
 		Name: c.Spec.Name, Records: c.Train.Records, TestRecords: count(c.Test), Validation: count(c.Valid), Input: c.Train.Input.Shape, Classes: c.Train.Fit.Classes, Layers: c.Plan.Table(), Parameters: c.Plan.Parameters(),
@@ -293,7 +293,7 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	if err := errors.Join(printResolved(out, c.Spec), printWarnings(out, c.Warnings)); err != nil {
 		return err
 	}
-	for _, note := range slices.Concat(v.Notes, []string{maskedNote(c.Job.Data), c.Job.SplitNote(), c.Job.PrecisionNote(), c.Job.PrefixNote(), c.Job.ScaleNote(), c.Job.MemoryNote(), spellingNote(c.Spec)}) {
+	for _, note := range slices.Concat(v.Notes, []string{maskedNote(c.Job.Data), c.Job.SplitNote(), c.Job.PrecisionNote(), c.Job.PrefixNote(), c.Job.ScaleNote(), c.Job.MemoryNote()}) {
 		if note != "" {
 			fmt.Fprintln(out, "\n"+note)
 		}

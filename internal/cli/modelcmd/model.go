@@ -263,7 +263,11 @@ func (u *modelUse) prepare(ctx context.Context, f *model.File, p *model.Parts) (
 	if u.job.Path == "" {
 		return nil, usererr.Usage(fmt.Errorf("--job is missing: %s does not record how its data was encoded, so give the job file that names its training data", u.path))
 	}
-	spec, request, err := asTrained(u.job, p.Provenance).Read(ctx)
+	file := new(u.job)
+	if u.path != "" {
+		file = asTrained(u.job, p.Provenance)
+	}
+	spec, request, err := file.Read(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 	"github.com/lockstep-ml/lockstep/internal/workflow/verify"
@@ -46,7 +45,7 @@ func printComparison(out io.Writer, c *verify.Comparison) error {
 
 	if c.OnlySpelling {
 		lines = append(lines, "the jobs have equal settings, and differ only in order, spelling or stated defaults",
-			fmt.Sprintf("with the field `version: %q`, that changes no hash", defaults.Newest.Release()))
+			"that changes the hash only for a job that release 0.8 or older has resolved, or that comes from PyTorch")
 	}
 	if len(c.Settings) > 0 {
 		lines = append(lines, "the jobs differ:")

@@ -35,9 +35,6 @@ type Cluster struct {
 	CA, Cert, Key string
 	// Workers is the number of workers that were ready when the command started.
 	Workers int
-	// EarlierReleases lists the older releases with whose defaults the unfinished jobs of other launches were
-	// resolved.
-	EarlierReleases []string `json:",omitempty"`
 }
 
 // Security returns the configuration with which clients connect.

@@ -178,7 +178,7 @@ func TestACachedReviewSeesNewImages(t *testing.T) {
 	warns := func() bool {
 		p, err := Profile(t.Context(), spec, root)
 		if err == nil {
-			err = ReviewColumns(t.Context(), spec, root, p, false)
+			err = ReviewInputs(t.Context(), spec, root, p, false)
 		}
 		if err != nil {
 			t.Fatal(err)

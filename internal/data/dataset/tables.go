@@ -76,32 +76,15 @@ func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error
 // In addition to what ReviewIdentifiers does, it searches for target leakage again, and treats phrases with recurring
 // words as text. It ignores file paths, and inferred categories that a network would only memorize. It holds up to 8
 // million fields in memory. Errors are *Error or Errors.
-func ReviewInputs(ctx context.Context, spec Spec, root string, t *profile.Table) error {
-	return reviewWith(ctx, spec, root, t, tables.KeepPhrases)
-}
-
-// ReviewPhrases is the variant of [ReviewInputs] for jobs of version 0.10 and later. A categorical column of phrases
-// with recurring words becomes a text column instead of being ignored.
-func ReviewPhrases(ctx context.Context, spec Spec, root string, t *profile.Table) error {
-	return reviewWith(ctx, spec, root, t, tables.KeepRepeatedPhrases)
-}
-
-// ReviewColumns is the variant of [ReviewInputs] for jobs of version 0.8, and for jobs with a text encoder. A column of
-// phrases becomes text only if it predicts a target. A column that was inferred as text is ignored if it predicts no
-// target, unless keepTexts is true. Set keepTexts if the model has a text encoder.
-func ReviewColumns(ctx context.Context, spec Spec, root string, t *profile.Table, keepTexts bool) error {
-	if keepTexts {
-		return reviewWith(ctx, spec, root, t, tables.KeepTexts)
-	}
-	return reviewWith(ctx, spec, root, t, tables.TestTexts)
-}
-
-func reviewWith(ctx context.Context, spec Spec, root string, t *profile.Table, texts tables.TextPolicy) error {
+//
+// With a text encoder, a column of phrases becomes text only if it predicts a target. A column of names would cost an
+// extra pass of the encoder, or break up a pair of texts.
+func ReviewInputs(ctx context.Context, spec Spec, root string, t *profile.Table, hasEncoder bool) error {
 	if o, ok := spec.Options.(*CSV); ok {
 		tables.IgnorePaths(o, t)
 	}
-	return review(ctx, spec, root, t, fmt.Sprint("columns ", texts), func(ctx context.Context, o CSV, train core.Split) error {
-		return tables.ReviewColumns(ctx, o, spec.env(root), train, t, texts)
+	return review(ctx, spec, root, t, fmt.Sprint("inputs ", hasEncoder), func(ctx context.Context, o CSV, train core.Split) error {
+		return tables.ReviewColumns(ctx, o, spec.env(root), train, t, !hasEncoder)
 	})
 }
 
@@ -161,30 +144,6 @@ func HFFeatures(ctx context.Context, spec Spec, root string) (map[string]string,
 	train, _, _ := spec.splits()
 	types, err := tables.Features(ctx, *o, spec.env(root), train)
 	return types, core.Public(err)
-}
-
-// Uninformative returns those of the given category or id columns that do not help to predict the table's targets,
-// compared with an additive model of the other inputs. The targets must be numbers or classes. It holds the training
-// rows in memory, and does not read held-out targets.
-func Uninformative(ctx context.Context, spec Spec, root string, columns []string) ([]string, error) {
-	o, ok := spec.Options.(*CSV)
-	if !ok {
-		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("only tables of format csv can be analyzed by column, but the data has format %s", spec.Format)}
-	}
-	if err := spec.Local(); err != nil {
-		return nil, err
-	}
-	train, _, _ := spec.splits()
-	ctx, end := parsecache.With(ctx)
-	defer end()
-	found, err := remember(ctx, spec, root, fmt.Sprintf("uninformative %q", columns), func() (*[]string, error) {
-		found, err := tables.Uninformative(ctx, o, spec.env(root), train, columns)
-		return &found, err
-	})
-	if err != nil {
-		return nil, core.Public(err)
-	}
-	return *found, nil
 }
 
 // ProfileSeries analyzes the timestamps in the training file of a spec in format series, including the rows that would

@@ -105,7 +105,7 @@ const someTypes = "columns: {town: category, note: ignore, y: category}"
 
 func TestChangesOfATableWithHeldOutRows(t *testing.T) {
 	rows := newTable(0, 200)
-	differences := verifier(t, "test: {fraction: 0.2}, validation: {fraction: 0.1}, columns: {a: number, b: number, c: number, town: category, note: ignore, y: category}", files{"train.csv": rows})
+	differences := verifier(t, "splitter: 2, test: {fraction: 0.2}, validation: {fraction: 0.1}, columns: {a: number, b: number, c: number, town: category, note: ignore, y: category}", files{"train.csv": rows})
 	inGrams := rows.edited(func(i int, row []string) []string {
 		if i > 0 {
 			row[1] += "000"

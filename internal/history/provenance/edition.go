@@ -1,34 +1,18 @@
 package provenance
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// MarkResolved marks a recorded job's text as fully resolved, so that no newer defaults are applied to it. The
-// trainedIn argument is the edition (the version of the numerics) with which the job was trained.
-func MarkResolved(text string, trainedIn int) string {
-	mark := defaults.Mark{Version: defaults.Release07, Resolved: true}
-	if trainedIn < edition.First {
-		mark.Version = defaults.Release06
-	}
-	return string(mark.AddTo([]byte(text)))
-}
-
-// AsTrained adds to a recorded job the settings that were implicit when it was trained, so that today's defaults do not
-// replace them. The trainedIn argument is the edition (the version of the numerics) of that training.
+// AsTrained adds to a recorded job the settings that were implicit when it was trained, which are the rules for reading its
+// data. The trainedIn argument is the edition (the version of the numerics) of that training.
 func AsTrained(spec *job.Spec, trainedIn int) (*job.Spec, error) {
 	var settings []job.Setting
 	if then := spec.Data.TrainedBy(trainedIn).Rules(); then != spec.Data.Rules() {
 		settings = append(settings, job.Setting{Path: "data.rules", Value: then})
-	}
-
-	if trainedIn < edition.First {
-		spec = resolve.WithVersion(spec, defaults.Release06)
 	}
 	return spec.With(settings...)
 }

@@ -87,10 +87,11 @@ func (s Sources) missingFile(p job.Problem) string {
 
 // Job decodes the job that a model has recorded, and fills in the file paths that the user has provided.
 func Job(r job.Reader, p *model.Provenance, from Sources) (*job.Spec, error) {
-	spec, err := r.Decode("the model's job", []byte(MarkResolved(p.Job, p.Edition)), nil)
+	recorded, err := r.DecodeResolved("the model's job", []byte(p.Job))
 	if err != nil {
 		return nil, err
 	}
+	spec := recorded.Spec()
 	open := unnamed(spec)
 	var settings []job.Setting
 	for _, text := range from.Files {
@@ -167,6 +168,6 @@ func Print(w io.Writer, p *model.Provenance) error {
 			text += fmt.Sprintf("# data.%s: %d records, sha256:%s\n", split, d.Records, d.SHA256)
 		}
 	}
-	_, err := io.WriteString(w, text+string(jobtext.Portable([]byte(p.Job))))
+	_, err := io.WriteString(w, text+"resolved: true\n"+string(jobtext.Portable([]byte(p.Job))))
 	return err
 }

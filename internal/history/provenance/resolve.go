@@ -18,11 +18,12 @@ import (
 // Resolve returns false if the job file is for a different job. That is the case if it reads other columns, continues
 // training from the model, or lacks one of the recorded files.
 func Resolve(r job.Reader, p *model.Provenance, given *job.Spec) (*job.Spec, bool) {
-	spec, err := r.Decode("the model's job", []byte(p.Job), nil)
-	if err != nil || isOtherJob(given, spec) {
+	recorded, err := r.DecodeResolved("the model's job", []byte(p.Job))
+	if err != nil || isOtherJob(given, recorded.Spec()) {
 		return nil, false
 	}
-	if spec, err = spec.With(settingsOf(given, spec)...); err != nil {
+	spec, err := recorded.Spec().With(settingsOf(given, recorded.Spec())...)
+	if err != nil {
 		return nil, false
 	}
 	var paths []job.Setting

@@ -47,7 +47,8 @@ loss: {quantile: {mean: true, quantiles: [0.1, 0.9]}}
 `
 		tuned = training + `name: model
 data: {format: csv, train: unnamed, target: y}
-model: [{pretrained: {model: "hf://a/b", pooling: mean, mode: full}}]
+model: [{pretrained: {model: "hf://a/b", pooling: mean, mode: full, output: head,
+  config: '{"model_type": "bert", "hidden_size": 8, "num_attention_heads": 2, "intermediate_size": 8, "vocab_size": 9, "num_hidden_layers": 1}'}}]
 loss: mse
 `
 		auto = "{name: a, model: auto, data: {format: series, train: a.csv, target: y, horizon: 3}}"

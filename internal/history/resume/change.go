@@ -3,7 +3,6 @@ package resume
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
@@ -17,50 +16,16 @@ import (
 // compared after their defaults are resolved, so a default that depends on an edited field counts as a change too.
 // Changing any field that is not listed below would alter the steps that are already done.
 
-// placementFields lists the job fields that only control where and when a job runs. Changing them does not prevent
-// resuming.
-func placementFields() []string {
-	return []string{"name", "priority", "workers.min", "workers.max", "workers.prefer", "workers.labels", "workers.records", "workers.features", "workers.verify",
-		"checkpoint.every", "checkpoint.keep"}
-}
-
 // remainingStepFields lists the job fields whose change might affect only the remaining steps. sameSteps decides
 // whether a particular change does.
 func remainingStepFields() []string {
 	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate", "tune_thresholds", "score_answers"}
 }
 
-// topField matches the top-level field names in a canonical job file.
-var topField = regexp.MustCompile(`(?m)^([^\s:]+):`)
-
-// changedFields returns the fields in which two jobs differ. It ignores different spellings of the same value, and
-// fields that only control where and when a job runs.
-func changedFields(a, b *job.Spec) (changed []string) {
-	a, b = resolve.Comparable(a), resolve.Comparable(b)
-	var fields []string
-	for _, m := range topField.FindAllSubmatch(slices.Concat(a.Canonical(), b.Canonical()), -1) {
-		field := string(m[1])
-		// Compare these sections key by key, because only some of their keys prevent resuming.
-		if field != "workers" && field != "checkpoint" && (field != "early_stop" || !a.Has(field) || !b.Has(field)) {
-			fields = append(fields, field)
-			continue
-		}
-		for _, key := range slices.Concat(a.Keys(field), b.Keys(field)) {
-			fields = append(fields, field+"."+key)
-		}
-	}
-	for _, field := range slices.Compact(slices.Sorted(slices.Values(fields))) {
-		if !slices.Contains(placementFields(), field) && a.Copy(field).Override() != b.Copy(field).Override() {
-			changed = append(changed, field)
-		}
-	}
-	return changed
-}
-
 // otherFields returns an error if two jobs differ in a field that affects every training step. Such a change would
 // alter the steps that are already done, so the new job cannot resume from the old job's checkpoint.
 func otherFields(old, next *job.Spec) error {
-	for _, field := range changedFields(old, next) {
+	for _, field := range resolve.ChangedFields(old, next) {
 		if !slices.Contains(remainingStepFields(), field) {
 			return fmt.Errorf("the finished steps were computed with another value of %s", field)
 		}
@@ -73,7 +38,7 @@ func otherFields(old, next *job.Spec) error {
 //
 // A custom training recipe can read any field of the job, so no change is accepted for such a job.
 func sameSteps(old, next *prepare.Job, at checkpoint.Cursor, custom []nn.RecipeKind) error {
-	changed := changedFields(old.Spec, next.Spec)
+	changed := resolve.ChangedFields(old.Spec, next.Spec)
 	perEpoch := old.StepsPerEpoch()
 	done := at.Epoch*perEpoch + at.Step
 	oldSteps, oldEpochs := old.Length()

@@ -91,9 +91,9 @@ func TestChangedJobs(t *testing.T) {
 	}
 }
 
-func TestMentionedJobKeepsItsDefaults(t *testing.T) {
+func TestMentionedJobIsResolved(t *testing.T) {
 	k := Training{Record: Record{Job: Job{Spec: "name: a\n"}, Resolved: []string{"name: a\n# lockstep: resolved with defaults 3\n"}}}
-	if got := string(k.jobText()); got != "version: \"0.8\"\nname: a\n" {
+	if got := string(k.jobText()); got != "version: \"0.8\"\nresolved: true\nname: a\n" {
 		t.Errorf("the job file is %q", got)
 	}
 }

@@ -34,7 +34,7 @@ func PlannedDraws(spec *job.Spec) int {
 // Fits returns the interrupted trainings of PyTorch modules with the given job name, most recently used first.
 func (s Store) Fits(r job.Reader, name string) (fits []Fit) {
 	for _, t := range s.list() {
-		if !strings.HasPrefix(filepath.Base(t.dir), name+"-") || !strings.Contains(t.Job.Spec, moduleWeights) {
+		if !strings.HasPrefix(filepath.Base(t.dir), name+"-") || !strings.Contains(t.Job.Spec, job.ModuleWeights) {
 			continue
 		}
 		spec, err := r.Decode(t.path(jobFile), []byte(t.Job.Spec), nil)

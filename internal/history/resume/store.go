@@ -75,7 +75,7 @@ func (j Job) changes(old Job) string {
 	if len(changed) > 3 {
 		changed = append(changed[:3], "and more")
 	}
-	return "something has changed (" + cmp.Or(strings.Join(changed, ", "), "the spelling or version of the job") + ")"
+	return "something has changed (" + cmp.Or(strings.Join(changed, ", "), "the spelling of the job") + ")"
 }
 
 // Store is a directory with one subfolder per interrupted training. Other content of the directory is never touched.

@@ -14,7 +14,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
-	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -29,6 +28,8 @@ type Successor struct {
 	// Written is the job as the user wrote it, before automatic settings were filled in and pretrained models were
 	// pinned.
 	Written *job.Spec
+	// Resolve, if not nil, resolves Spec. It lets the command share that work, instead of resolving the job again.
+	Resolve func(context.Context) (*prepare.Job, error)
 	// Runs is the run history, which may hold the resolved job of an interrupted training.
 	Runs runs.Store
 
@@ -36,8 +37,26 @@ type Successor struct {
 	refused  map[string]error // refused holds the reason why each training could not be resumed, by the training's folder.
 }
 
-// resolve reads a job's data and fills in the job's defaults, as a coordinator does on submission.
-func (n *Successor) resolve(ctx context.Context, spec *job.Spec) (*prepare.Job, error) {
+// current returns the current job, resolved and with its data.
+func (n *Successor) current(ctx context.Context) (_ *prepare.Job, err error) {
+	if n.resolved != nil {
+		return n.resolved, nil
+	}
+
+	spec := n.Spec
+	if n.Resolve != nil {
+		j, err := n.Resolve(ctx)
+		if err != nil {
+			return nil, err
+		}
+		spec = j.Spec
+	}
+	n.resolved, err = n.prepare(ctx, spec)
+	return n.resolved, err
+}
+
+// prepare reads a job's data, and resolves the job unless it is resolved, as a coordinator does on submission.
+func (n *Successor) prepare(ctx context.Context, spec *job.Spec) (*prepare.Job, error) {
 	j, err := prepare.Outline(ctx, spec, n.Root)
 	if err == nil && j.Start != nil {
 		j.Spec.PinWeights(j.Start.SHA256)
@@ -51,19 +70,19 @@ func (n *Successor) decode(t *Training, text string) (*job.Spec, error) {
 
 // earlier returns the resolved job of an interrupted training. If the previous process was killed before it recorded
 // that job, earlier resolves it again.
-func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error) {
+func (n *Successor) earlier(ctx context.Context, t *Training) (job.Resolved, error) {
 	if len(t.Resolved) == 0 {
 		spec, err := n.decode(t, t.Job.Spec)
 		if err != nil {
-			return nil, err
+			return job.Resolved{}, err
 		}
-		j, err := n.resolve(ctx, draft.WithRecord(spec, defaults.Record{Mark: defaults.Of(n.Spec).Mark}))
+		j, err := n.prepare(ctx, spec)
 		if err != nil {
-			return nil, err
+			return job.Resolved{}, err
 		}
-		t.Resolved = []string{string(resolve.Text(j.Spec))}
+		t.runsText(string(j.Spec.Text()))
 	}
-	return n.decode(t, t.Resolved[len(t.Resolved)-1])
+	return n.Reader.DecodeResolved(t.path(jobFile), []byte(t.Resolved[len(t.Resolved)-1]))
 }
 
 // takeOver lets the current job continue an interrupted training, which the caller has locked. It returns an error
@@ -72,20 +91,19 @@ func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error)
 // The callback finds and verifies the checkpoint. That is slow, so it is called only after the two jobs' fields have
 // been found compatible.
 func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() error) (err error) {
-	if n.resolved == nil {
-		if n.resolved, err = n.resolve(ctx, n.Spec); err != nil {
-			return err
-		}
-	}
-	next := n.resolved
-	spec, err := n.earlier(ctx, t)
+	next, err := n.current(ctx)
 	if err != nil {
 		return err
 	}
+	earlier, err := n.earlier(ctx, t)
+	if err != nil {
+		return err
+	}
+	spec := earlier.Spec()
 	if err := otherFields(spec, next.Spec); err != nil {
 		return err
 	}
-	old, err := prepare.FitOutline(spec, n.Root, manifestsOf(next))
+	old, err := prepare.FitOutline(earlier, n.Root, manifestsOf(next))
 	if err == nil {
 		err = collect()
 	}
@@ -96,7 +114,7 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 		return err
 	}
 	// The edit may have changed the job's length. A refit on all data doubles the number of steps.
-	if len(changedFields(spec, next.Spec)) > 0 {
+	if len(resolve.ChangedFields(spec, next.Spec)) > 0 {
 		steps, _ := next.Length()
 		t.Steps = int64(steps)
 		if next.Refit != nil {
@@ -105,7 +123,7 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 	}
 	t.Job.Spec, t.Job.Command = n.Job.Spec, n.Job.Command
 	t.takenOver = true
-	t.Runs(string(resolve.Text(next.Spec)))
+	t.runsText(string(next.Spec.Text()))
 	return nil
 }
 
@@ -120,9 +138,11 @@ func manifestsOf(j *prepare.Job) dataset.Manifests {
 	return m
 }
 
-// Runs records that the training runs the given job from now on. The argument is the job's text with all defaults
-// filled in.
-func (t *Training) Runs(resolved string) {
+// Runs records that the training runs the given job from now on.
+func (t *Training) Runs(resolved job.Resolved) { t.runsText(string(resolved.Text())) }
+
+// runsText is like Runs, for the job's exact text. The digest in a checkpoint covers that text, with its comments.
+func (t *Training) runsText(resolved string) {
 	// Forget the earlier versions of the job, because the workers would reject their checkpoints. The exception is a
 	// training that an edited job has taken over, for which those checkpoints are known to be valid.
 	if !t.takenOver {
@@ -153,10 +173,7 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 	if t == nil && err == nil {
 		t, err = s.find(ctx, n.Job, func(t *Training) bool { return n.repeats(ctx, t) })
 	}
-	if t != nil && n.changesVersion(t) {
-		return s.continueInVersion(ctx, n, t)
-	}
-	if t != nil && t.ofOtherRelease() {
+	if t != nil && (t.ofOtherRelease() || t.Job.Spec != n.Job.Spec) {
 		return s.continueInherited(ctx, n, t)
 	}
 
@@ -205,7 +222,7 @@ func (n *Successor) sameCall(t *Training) bool {
 		return true
 	}
 	old, err := n.decode(t, t.Job.Spec)
-	return err == nil && old.Name == n.Spec.Name && len(changedFields(old, n.Spec)) == 0
+	return err == nil && old.Name == n.Spec.Name && len(resolve.ChangedFields(old, n.Spec)) == 0
 }
 
 // MentionChanged explains to the user why the most recent interrupted training from the same job file or table is not
@@ -238,12 +255,11 @@ func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
 	}
 }
 
-// jobText returns the training's job as a job file. The file is marked with the version of the defaults that the
-// training used, so that it resolves to the same job again.
+// jobText returns a training's job as a file that continues the training in every release.
 func (t *Training) jobText() []byte {
-	var mark defaults.Mark
-	if n := len(t.Resolved); n > 0 {
-		mark.Version = defaults.MarkOf([]byte(t.Resolved[n-1])).Version
+	if len(t.Resolved) > 0 {
+		unmarked := defaults.Mark{Version: defaults.Release07, Resolved: true} // Releases up to 0.7 wrote no mark.
+		return jobtext.File(unmarked.AddTo([]byte(t.Resolved[len(t.Resolved)-1])))
 	}
-	return jobtext.File(mark.AddTo([]byte(t.Job.Spec)))
+	return jobtext.Portable([]byte(t.Job.Spec))
 }

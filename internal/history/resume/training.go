@@ -56,8 +56,8 @@ type Record struct {
 // Training is one resumable training, which is stored in its own folder.
 type Training struct {
 	Record
-	// Inherited is set if a different lockstep release began the training. It is the job with that release's defaults
-	// filled in, and must be run instead of the current command's job.
+	// Inherited is the training's stored job, if that must be run instead of the current command's job. It is set if a
+	// different lockstep release began the training, or if the command names the resolved job.
 	Inherited *prepare.Job
 
 	dir    string

@@ -6,12 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/data/manifests"
 	"github.com/lockstep-ml/lockstep/internal/history/provenance"
@@ -35,7 +33,7 @@ func (t *Training) ofOtherRelease() bool { return t.BegunBy != buildinfo.Number 
 // they would start from scratch and overwrite the checkpoint.
 func (n *Successor) inherit(ctx context.Context, t *Training) error {
 	cause := errors.New("this release interprets the job or encodes its data differently")
-	for text := range n.storedJobs(ctx, t) {
+	for _, text := range n.storedJobs(t) {
 		j, err := n.resolveStored(ctx, t, text)
 		if err != nil {
 			cause = err
@@ -52,7 +50,7 @@ func (n *Successor) inherit(ctx context.Context, t *Training) error {
 		fits := func(spec string) bool { return manifests.Digest([]byte(spec), data[0], data[1], data[2]) == t.digest }
 		if slices.ContainsFunc(jobs, fits) {
 			t.Inherited, t.takenOver = j, true
-			t.Runs(text)
+			t.runsText(text)
 			return nil
 		}
 	}
@@ -81,64 +79,38 @@ func (t *Training) migrateRecommender(spec string, data [][]byte) error {
 	})
 }
 
-// storedJobs yields candidates for the text of a training's resolved job. Normally the training has recorded that text,
-// so there is only one. Release 0.4 did not record it, so several reconstructions are tried.
-func (n *Successor) storedJobs(ctx context.Context, t *Training) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		if len(t.Resolved) > 0 {
-			yield(t.Resolved[len(t.Resolved)-1])
-			return
-		}
-
-		if text, err := n.Runs.Job(t.Run); err == nil && !yield(string(text)) {
-			return
-		}
-		if spec, err := n.resolveAsFirstRelease(ctx, t); err == nil && !yield(string(spec.Canonical())) {
-			return
-		}
-		yield(t.Job.Spec)
+// storedJobs returns the candidates for the text of a training's resolved job. Normally the training has recorded that
+// text. Release 0.4 did not, so its job is in its run, unless the job needed no defaults.
+func (n *Successor) storedJobs(t *Training) []string {
+	if len(t.Resolved) > 0 {
+		return t.Resolved[len(t.Resolved)-1:]
 	}
-}
-
-// resolveAsFirstRelease resolves a training's job as release 0.4 would have, without the defaults that were added
-// later.
-func (n *Successor) resolveAsFirstRelease(ctx context.Context, t *Training) (*job.Spec, error) {
-	spec, err := n.decode(t, t.Job.Spec)
-	if err != nil {
-		return nil, err
+	if text, err := n.Runs.Job(t.Run); err == nil {
+		return []string{string(text), t.Job.Spec}
 	}
-
-	j, err := n.resolveAsTrained(ctx, t, spec)
-	if err != nil {
-		return nil, err
-	}
-	return j.Spec.With(spec.Copy("data.rules"))
+	return []string{t.Job.Spec}
 }
 
 // resolveStored decodes the job that an interrupted training has stored, and prepares it with its data. The job's
 // workers.min field was adjusted to the cluster that last ran the training, so it is replaced by the current job's
 // value.
 func (n *Successor) resolveStored(ctx context.Context, t *Training, text string) (*prepare.Job, error) {
-	spec, err := n.decode(t, provenance.MarkResolved(text, t.Job.Edition))
+	stored, err := n.Reader.DecodeResolved(t.path(jobFile), []byte(text))
 	if err == nil {
-		spec, err = spec.With(n.Spec.Copy("workers.min"))
+		stored, err = stored.With(n.Spec.Copy("workers.min"))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return n.resolveAsTrained(ctx, t, spec)
-}
-
-func (n *Successor) resolveAsTrained(ctx context.Context, t *Training, spec *job.Spec) (*prepare.Job, error) {
-	spec, err := provenance.AsTrained(spec, t.Job.Edition)
+	spec, err := provenance.AsTrained(stored.Spec(), t.Job.Edition)
 	if err != nil {
 		return nil, err
 	}
-	return n.resolve(ctx, spec)
+	return n.prepare(ctx, spec)
 }
 
-// inheritChanged lets an edited job take over a training that another release began. It reconstructs that release's job
-// first, and then applies the same checks as takeOver.
+// inheritChanged lets an edited job take over a training that another release began. It applies the user's edits to that
+// release's resolved job, and then makes the same checks as takeOver.
 func (n *Successor) inheritChanged(ctx context.Context, t *Training) error {
 	old, err := n.decode(t, t.Job.Spec)
 	if err != nil {
@@ -154,25 +126,49 @@ func (n *Successor) inheritChanged(ctx context.Context, t *Training) error {
 	if err := n.inherit(ctx, t); err != nil {
 		return err
 	}
-	t.Runs(string(resolve.Text(t.Inherited.Spec)))
+	stored, err := t.Inherited.Spec.Resolved()
+	if err != nil {
+		return err
+	}
+	t.Runs(stored)
+
+	var edits []job.Setting
+	for _, path := range resolve.ChangedFields(old, n.Spec) {
+		field, _, _ := strings.Cut(path, ".")
+		edits = append(edits, n.Spec.Copy(field))
+	}
+	for _, path := range resolve.PlacementFields() {
+		if old.Copy(path).Override() != n.Spec.Copy(path).Override() {
+			edits = append(edits, n.Spec.Copy(path))
+		}
+	}
+	edited, err := stored.With(edits...)
+	if err != nil {
+		return err
+	}
 
 	changed := *n
-	if changed.resolved, err = n.resolveAsTrained(ctx, t, n.Spec); err != nil {
+	if changed.resolved, err = n.prepare(ctx, edited.Spec()); err != nil {
 		return err
 	}
 	t.Inherited = changed.resolved
 	return changed.takeOver(ctx, t, func() error { return nil })
 }
 
-// continueInherited prepares to resume a training that another release began with the same command. If that fails, it
-// unlocks the training.
+// continueInherited prepares to resume a training with its stored job, because [Successor.repeats] has found it. If that
+// fails, it unlocks the training.
 func (s Store) continueInherited(ctx context.Context, n *Successor, t *Training) (*Training, error) {
 	if err := n.inherit(ctx, t); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", t.dir, err), t.lock.Close())
 	}
 
+	if n.Job.Source == t.path(jobFile) || !t.ofOtherRelease() {
+		s.noteDifferences(t)
+		return t, nil // Keep the record, so that the original command can still continue the training too.
+	}
+
 	note := "the interrupted training was started by another lockstep release, and keeps its original settings"
-	if old, err := n.decode(t, t.Job.Spec); err != nil || len(changedFields(old, n.Spec)) > 0 {
+	if old, err := n.decode(t, t.Job.Spec); err != nil || len(resolve.ChangedFields(old, n.Spec)) > 0 {
 		note += "; compared with a new training, " + n.Job.changes(t.Job)
 	}
 	s.Say(note)
@@ -180,36 +176,6 @@ func (s Store) continueInherited(ctx context.Context, n *Successor, t *Training)
 
 	t.Job.Spec, t.Job.Command = n.Job.Spec, n.Job.Command
 	t.Job.Files = n.Job.Files
-	return t, nil
-}
-
-// changesVersion reports whether the user has changed the job's version, which selects its defaults, since the training
-// began. Comparing Job.Spec does not reveal such a change.
-func (n *Successor) changesVersion(t *Training) bool {
-	if len(t.Resolved) == 0 {
-		return false
-	}
-
-	then := defaults.MarkOf([]byte(t.Resolved[len(t.Resolved)-1])).Version
-	chosen := n.Written != nil && n.Written.Has("version") || !t.ofOtherRelease() && then != 0
-	return chosen && then != defaults.Of(resolve.Versioned(n.Spec)).Version
-}
-
-// continueInVersion resumes a training after the user has changed the job's version. If the new version would alter the
-// finished steps, it unlocks the training and returns an error.
-func (s Store) continueInVersion(ctx context.Context, n *Successor, t *Training) (_ *Training, err error) {
-	if t.ofOtherRelease() {
-		err = n.inheritChanged(ctx, t)
-	} else {
-		err = n.takeOver(ctx, t, func() error { return nil })
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: cannot continue the interrupted training, because the job's \"version\" field has changed: %w\n"+
-			"  restore the old value, or add --fresh to start from the beginning", t.dir, err), t.lock.Close())
-	}
-
-	s.Say("the job's version has changed, but that does not affect the finished steps")
-	s.noteDifferences(t)
 	return t, nil
 }
 

@@ -23,7 +23,9 @@ func ofEdition8(t *testing.T, s Store, settings string) (*Training, string) {
 	}
 
 	n := successor(t, root, settings)
-	j, err := n.resolve(t.Context(), n.Spec)
+	stored, err := n.Reader.DecodeResolved("job", []byte(n.Job.Spec))
+	must(t, err)
+	j, err := n.prepare(t.Context(), stored.Spec())
 	must(t, err)
 
 	k, err := s.Create("toy", n.Job)
@@ -54,7 +56,7 @@ func TestAnOlderEditionContinuesAgainAndAgain(t *testing.T) {
 		if spec.Data.Rules() != 4 || spec.Epochs != n.Spec.Epochs || !strings.Contains(said.String(), "a batch of one record") {
 			t.Errorf("after %q it said %q, and goes on with\n%s", change, said, spec.Canonical())
 		}
-		got.Runs(string(spec.Canonical()))
+		got.runsText(string(spec.Text()))
 		must(t, errors.Join(got.Begin(), got.Close()))
 	}
 }
@@ -139,7 +141,7 @@ func TestOnlyDefaultsMayDifferFromTheOldJob(t *testing.T) {
 	} {
 		written, err := job.Decode("job.yaml", []byte(c.written), nil)
 		must(t, err)
-		if got := differsByDefaults(written, successor(t, "", c.old).Spec, successor(t, "", c.now).Spec); got != c.want {
+		if got := resolve.DiffersByDefaults(written, successor(t, "", c.old).Spec, successor(t, "", c.now).Spec); got != c.want {
 			t.Errorf("%+v: got %t", c, got)
 		}
 	}
@@ -158,25 +160,32 @@ func TestAModuleOfRelease06MayGainASeed(t *testing.T) {
 	}
 }
 
-func TestAnAddedVersionAppliesToATrainingOfAnEarlierRelease(t *testing.T) {
-	s, _ := newStore(t)
+// If a changed command cannot continue a training, the user gets the training's resolved job, which can.
+func TestTheAdvisedFileContinuesATrainingOfAnEarlierRelease(t *testing.T) {
+	s, said := newStore(t)
 	k, root := ofEdition8(t, s, "")
-	k.BegunBy, k.Job.Edition = "0.7", 9
-	must(t, k.Save())
-	continueIn := func(version string) (*Training, error) {
-		n := successor(t, root, "")
-		n.Written = successor(t, root, "version="+version).Spec
-		n.Spec = resolve.Versioned(n.Written)
-		return s.Continue(t.Context(), n)
+	changed := successor(t, root, "seed=9")
+	if got, err := s.Continue(t.Context(), changed); got != nil || err != nil {
+		t.Fatalf("another seed continues the training: %v", err)
+	}
+	s.MentionChanged(changed, func(file string) string { return "train " + file })
+	if !strings.Contains(said.String(), "train "+k.path(jobFile)) {
+		t.Fatalf("it said %q", said)
 	}
 
-	if _, err := continueIn("0.6"); err == nil || !strings.Contains(err.Error(), "--fresh") || !k.has(checkpointFile) {
-		t.Fatalf("with other rules for its data: %v", err)
-	}
-	got, err := continueIn("0.9")
+	text, err := os.ReadFile(k.path(jobFile))
 	must(t, err)
+	n := successor(t, root, "")
+	n.Spec, err = n.Reader.Decode(k.path(jobFile), text, nil)
+	must(t, err)
+	n.Written, n.Job.Source, n.Job.Spec = n.Spec, k.path(jobFile), string(n.Spec.Canonical())
+
+	got, err := s.Continue(t.Context(), n)
+	if err != nil || got == nil {
+		t.Fatalf("the file does not continue the training: %v\n%s", err, text)
+	}
 	defer got.Close()
-	if text := string(resolve.File(got.Inherited.Spec)); !strings.HasPrefix(text, `version: "0.9"`) || got.at.Step != 2 {
-		t.Errorf("it goes on from step %d with\n%s", got.at.Step, text)
+	if got.at.Step != 2 || got.Inherited == nil {
+		t.Errorf("it goes on from step %d, with the stored job %v", got.at.Step, got.Inherited)
 	}
 }

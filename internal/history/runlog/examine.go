@@ -53,7 +53,7 @@ func examine(ctx context.Context, store runs.Store, reader job.Reader, run *runs
 	if err != nil {
 		return nil, err
 	}
-	spec, err := reader.Decode(run.ID, text, nil)
+	spec, err := reader.Decode(run.ID, text, []string{"resolved=true"}) // The runs of old releases do not say so.
 	if err != nil {
 		return nil, err
 	}

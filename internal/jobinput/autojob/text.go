@@ -179,9 +179,9 @@ func (c *Command) appendSplits(text []byte, test any) []byte {
 	switch split := SplitBy(c.Group, c.SplitTime); {
 	case len(split) == 0:
 	case test == nil:
-		split["fraction"], test = defaults.Newest.Table().TestFraction, split
+		split["fraction"], test = defaults.TestFraction, split
 	default:
-		split["fraction"], validation = defaults.Newest.Table().ValidationFraction, split
+		split["fraction"], validation = defaults.ValidationFraction, split
 	}
 	text = AppendField(text, "  train", c.Split(inventory.Train), true)
 	text = AppendField(text, "  test", test, test != nil)

@@ -1,7 +1,6 @@
 package prepare_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/internal/format/hfconfig"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -156,25 +154,5 @@ func TestContinuedModelKeepsItsSampler(t *testing.T) {
 		if got := fmt.Sprintf("%d steps, in order %v, %v", j.StepsPerEpoch(), j.Spec.InOrder, j.Spec.Net.Groups[0].Optimizer); got != c.want {
 			t.Errorf("%+v: %s", c, got)
 		}
-	}
-}
-
-// A local search is identified by its resolved job, whose text in release 0.6 must stay known.
-func TestSkippedPaddingCanBeStrippedFromAJob(t *testing.T) {
-	root := hubtest.Folder(t, "roberta")
-	hubtest.Write(t, root, "t.csv", "text,y\n"+strings.Repeat("w5 w6,1\nw7 w8,2\n", 8))
-	_, j := submit(t, root, "name: job\ndata: {format: csv, train: t.csv, target: y, columns: {text: text}}\nmodel: {pretrained: ./}\n")
-	p := j.Spec.Pretrained[0]
-	if p.Config[hfconfig.SkipsPadding] != true {
-		t.Fatal("the job counts padding")
-	}
-	delete(p.Config, hfconfig.SkipsPadding)
-	config, _ := json.Marshal(p.Config)
-	old, err := j.Spec.With(job.Setting{Path: p.Path + ".config", Value: string(config)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(old.Canonical()), string(hfconfig.Strip(j.Spec.Canonical()))); diff != "" {
-		t.Error(diff)
 	}
 }

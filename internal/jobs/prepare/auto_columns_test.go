@@ -7,9 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // withRandomRows returns a data root with a table of 1,000 rows.
@@ -34,91 +31,6 @@ func withAddresses(t *testing.T, effect func(street, plan, x float64) float64) s
 		y := x + effect(float64(2*street-1), float64(2*plan-1), x) + r.NormFloat64()
 		return fmt.Sprintf("%d %c%cton %s,p%d,%.3f,%.3f", r.IntN(9999), 'A'+r.IntN(26), 'a'+r.IntN(12), []string{"Road", "Lane"}[street], plan, x, y)
 	})
-}
-
-// gated selects the last version that tests texts against the target.
-const gated = "version=0.8"
-
-func TestRelease08IgnoresTextsUnlessTheyHelp(t *testing.T) {
-	for name, c := range map[string]struct {
-		effect func(street, plan, x float64) float64
-		want   string
-	}{
-		"useless":         {func(_, plan, x float64) float64 { return plan * x }, "ignore"},
-		"useful":          {func(street, _, _ float64) float64 { return street }, "text"},
-		"with a category": {func(street, plan, _ float64) float64 { return street * plan }, "text"},
-		"with a number":   {func(street, _, x float64) float64 { return street * x }, "text"},
-	} {
-		root := withAddresses(t, c.effect)
-		if table := completedTable(t, root); table.Columns[0].Type != "text" || len(table.Warnings) > 0 {
-			t.Errorf("%s: a new job has the type %s, and the warnings %v", name, table.Columns[0].Type, table.Warnings)
-		}
-
-		table := completedTable(t, root, gated)
-		warned := strings.Contains(fmt.Sprint(table.Warnings), "data.columns.address=text")
-		if got := table.Columns[0].Type; got != c.want || warned != (got == "ignore") {
-			t.Errorf("%s: the type is %s, want %s; warnings %v", name, got, c.want, table.Warnings)
-		}
-	}
-}
-
-func TestTextsStayBesideAUselessColumn(t *testing.T) {
-	for name, c := range map[string]struct {
-		classes int
-		telling float64 // the fraction of the texts whose topic is their class
-	}{
-		"ten rows in each class": {100, 1},
-		"a weak signal":          {2, 0.3},
-	} {
-		table := completedTable(t, withRandomRows(t, "message,channel,churn", func(r *rand.Rand, i int) string {
-			class, topic := i%c.classes, r.IntN(c.classes)
-			if r.Float64() < c.telling {
-				topic = class
-			}
-
-			word := func(n int) string { return fmt.Sprintf("w%c%c%c", 'a'+n%26, 'a'+n/26%26, 'a'+n/676) }
-			message := word(topic)
-			for range 5 {
-				message += " " + word(r.IntN(17_000))
-			}
-			return fmt.Sprintf("%s,p%d,c%d", message, r.IntN(2), class)
-		}), gated)
-		if got := table.Columns[0]; got.Type != "text" {
-			t.Errorf("%s: the type is %s: %s", name, got.Type, got.Reason)
-		}
-	}
-}
-
-func TestUselessTextsStayIfTheJobSaysSo(t *testing.T) {
-	root := withAddresses(t, func(_, _, _ float64) float64 { return 0 })
-	for _, set := range []string{"data.columns.address=text", "data.columns={x: ignore, plan: ignore}", "model.auto.text_encoder=./bert"} {
-		if got := completedTable(t, root, set, gated).Columns[0].Type; got != "text" {
-			t.Errorf("with %s the type is %s", set, got)
-		}
-	}
-
-	text := defaults.Mark{Version: defaults.Release07}.AddTo([]byte("name: auto\ndata: {train: t.csv, target: churn}\n"))
-	spec, err := job.Decode("job.yaml", text, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, table, err := Complete(t.Context(), spec, root); err != nil || table.Columns[0].Type != "text" {
-		t.Errorf("the defaults of release 0.7 give %+v, %v", table, err)
-	}
-}
-
-func TestRelatedProseStaysBesideAStrongerColumn(t *testing.T) {
-	table := completedTable(t, withRandomRows(t, "review,filler,rating,churn", func(r *rand.Rand, _ int) string {
-		var words string
-		for range 15 {
-			words += fmt.Sprint(" w", r.IntN(1+r.IntN(900)))
-		}
-		rating := r.IntN(2)
-		return fmt.Sprintf("%s%s,the%[2]s,%d,%.3f", []string{"too small", "fits well"}[rating], words, rating, float64(3*rating)+r.NormFloat64())
-	}), gated)
-	if got := table.Columns[0].Type + " " + table.Columns[1].Type; got != "text ignore" {
-		t.Errorf("the types are %s", got)
-	}
 }
 
 func TestRareCategoriesThatMatterTogetherStay(t *testing.T) {
@@ -164,23 +76,6 @@ func TestValidationRowsHaveTheRareClass(t *testing.T) {
 		if j, err := autoJob(t, root, set); err != nil || j.Spec.Data.Validation.Stratify {
 			t.Errorf("with %s the split is stratified, or fails: %v", set, err)
 		}
-	}
-}
-
-func TestTextsAgainstARareClass(t *testing.T) {
-	table := completedTable(t, withRandomRows(t, "name,message,x,churn", func(r *rand.Rand, i int) string {
-		word := func(n int) string { return fmt.Sprintf("w%c%c", 'a'+n%26, 'a'+n/26) }
-		text := func(words int) string {
-			return word(r.IntN(words)) + " " + word(r.IntN(words)) + " " + word(r.IntN(600))
-		}
-		words, rare := 600, i%33 == 0
-		if rare {
-			words = 10
-		}
-		return fmt.Sprintf("the %s,the %s,%.3f,%v", text(600), text(words), r.Float64(), rare)
-	}), gated)
-	if got := table.Columns[0].Type + " " + table.Columns[1].Type; got != "ignore text" {
-		t.Errorf("the types are %s", got)
 	}
 }
 

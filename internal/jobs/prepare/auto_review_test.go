@@ -89,15 +89,20 @@ func TestIdentifiersAreTestedAgainstTheTarget(t *testing.T) {
 	}
 }
 
+// withEncoder returns the overrides of a job with a text encoder, which reads phrases only if they predict the target.
+func withEncoder() []string {
+	return []string{"data.columns.body=text", "model.auto.text_encoder=./bert"}
+}
+
 func TestShortTextsStayIgnoredIfTheJobSaysSo(t *testing.T) {
-	root := withStatement(t, "x,note,churn", false, func(i, kind int) string {
+	root := withStatement(t, "x,note,body,churn", false, func(i, kind int) string {
 		if i < 120 { // only the later rows tell
-			return fmt.Sprintf("%d.5,%s,c%d", i, description(i, i%4), kind)
+			return fmt.Sprintf("%d.5,%s,some words,c%d", i, description(i, i%4), kind)
 		}
-		return fmt.Sprintf("%d.5,%s,c%d", i, description(i, kind), kind)
+		return fmt.Sprintf("%d.5,%s,some words,c%d", i, description(i, kind), kind)
 	})
 	for set, want := range map[string]string{"seed=1": "text", "data.test={fraction: 0.6, time: x}": "ignore", "data.rules=4": "ignore", "data.columns.note=ignore": "ignore"} {
-		if got := completedTable(t, root, set, "data.columns.x=number", gated).Columns[1].Type; got != want {
+		if got := completedTable(t, root, append(withEncoder(), set, "data.columns.x=number")...).Columns[1].Type; got != want {
 			t.Errorf("with %s the column is %s, want %s", set, got, want)
 		}
 	}
@@ -141,10 +146,10 @@ func TestShortTextsAreTestedOnTheFewLabeledRows(t *testing.T) {
 }
 
 func TestShortTextsOfASmallTableGetAWarning(t *testing.T) {
-	root := withStatement(t, "x,note,name,churn", false, func(i, kind int) string {
-		return fmt.Sprintf("%d,%s,Dr %c%c,c%d", i%2, description(i, i%4), 'k'+i/26, 'a'+i%26, kind)
+	root := withStatement(t, "x,note,name,body,churn", false, func(i, kind int) string {
+		return fmt.Sprintf("%d,%s,Dr %c%c,some words,c%d", i%2, description(i, i%4), 'k'+i/26, 'a'+i%26, kind)
 	})
-	w := completedTable(t, root, "data.train.take=40", gated).Warnings
+	w := completedTable(t, root, append(withEncoder(), "data.train.take=40")...).Warnings
 	if len(w) != 1 || w[0].Column != "note" || !strings.Contains(w[0].Message, "too few to test") {
 		t.Errorf("the warnings are %v", w)
 	}

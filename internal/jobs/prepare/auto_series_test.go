@@ -80,7 +80,7 @@ func TestShortSeriesDoNotOutvoteTheNaiveForecast(t *testing.T) {
 	}
 }
 
-// A job file gets smoothing and the mean unless it declines. Up to version 0.11, it had to ask for smoothing.
+// A job file gets smoothing and the mean unless it declines.
 func TestForecasterOfAJobFile(t *testing.T) {
 	table := "day,sales\n" + daily(100, func(day int) string { return fmt.Sprint(noise(day)) })
 	for _, c := range []struct {
@@ -89,7 +89,7 @@ func TestForecasterOfAJobFile(t *testing.T) {
 	}{
 		{"model=auto", 5 * 7, 4},
 		{"data.smoothing=false", 0, 4},
-		{"version=0.11", 0, 4},
+		{"model.auto.one_line=false", 0, 4},
 		{"loss={quantile: {quantiles: [0.1, 0.5, 0.9], mean: false}}", 5 * 7, 3},
 		{"loss={quantile: {quantiles: [0.5], mean: false}}", 5 * 7, 1},
 	} {

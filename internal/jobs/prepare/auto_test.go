@@ -201,7 +201,7 @@ func TestTargetWithAUnit(t *testing.T) {
 	}
 	root := t.TempDir()
 	hubtest.Write(t, root, "t.csv", table)
-	for set, classes := range map[string]int{"version=0.11": 120, "epochs=1": 0, "data.columns.churn=number": 0, "loss=mae": 0} {
+	for set, classes := range map[string]int{"model.auto.one_line=false": 120, "epochs=1": 0, "data.columns.churn=number": 0, "loss=mae": 0} {
 		j, err := autoJob(t, root, set)
 		if err != nil {
 			t.Fatalf("%s: %v", set, err)

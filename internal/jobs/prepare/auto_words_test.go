@@ -17,7 +17,6 @@ func TestTextsAreRegularized(t *testing.T) {
 		"groups=[{match: [text_words.weight]}]": {noise: true, groups: true, slow: true},
 		"optimizer.adamw.weight_decay=0":        {noise: true, slow: true},
 		"optimizer.adamw.l1=0.001":              {noise: true, slow: true},
-		gated:                                   {},
 	} {
 		j, err := autoJob(t, root, set, "data.columns.address=text")
 		if err != nil {
@@ -50,7 +49,7 @@ func TestNamesAreTexts(t *testing.T) {
 	root := withRandomRows(t, "name,x,churn", func(r *rand.Rand, _ int) string {
 		return fmt.Sprintf("%s %s,%.3f,%.3f", name(r.IntN(200)), name(r.IntN(600)), r.Float64(), r.Float64())
 	})
-	for set, want := range map[string]string{"seed=1": "text", gated: "ignore", "data.columns.name=ignore": "ignore"} {
+	for set, want := range map[string]string{"seed=1": "text", "data.columns.name=ignore": "ignore"} {
 		if table := completedTable(t, root, set); table.Columns[0].Type != want || len(table.Warnings) > 0 {
 			t.Errorf("with %s the type is %s, want %s; warnings %v", set, table.Columns[0].Type, want, table.Warnings)
 		}

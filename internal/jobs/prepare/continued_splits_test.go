@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -35,12 +34,12 @@ func wantUntrained(t *testing.T, j *prepare.Job, trained []string) {
 // wantStable checks that resolving a resolved job again does not change it.
 func wantStable(t *testing.T, j *prepare.Job) {
 	t.Helper()
-	text := resolve.Text(j.Spec)
+	text := j.Spec.Text()
 	spec, err := job.Decode("job.yaml", text, nil)
 	noError(t, err)
 	again, err := prepare.Resolve(t.Context(), spec, j.Root)
 	noError(t, err)
-	if got := resolve.Text(again.Spec); string(got) != string(text) {
+	if got := again.Spec.Text(); string(got) != string(text) {
 		t.Errorf("resolving again changes the job from\n%s\nto\n%s", text, got)
 	}
 }
@@ -103,14 +102,14 @@ func TestLaterCopiesDoNotMoveAppendedRows(t *testing.T) {
 }
 
 func TestContinuedModelKeepsReadingItsID(t *testing.T) {
-	const explicit = "version: \"0.11\"\nname: job\ndata: {format: csv, train: t.csv, target: y, columns: {y: category}, test: {fraction: 0.2}}\n" +
+	const explicit = "resolved: true\nname: job\ndata: {format: csv, train: t.csv, target: y, columns: {y: category}, test: {fraction: 0.2}}\n" +
 		"model: [{dense: 2}]\nloss: cross_entropy\noptimizer: adam\nglobal_batch: 16\nepochs: 1\n"
 	root := t.TempDir()
 	first, err := resolveTable(t, root, explicit, "id,dose,a,b,y", visitsOf(1))
 	noError(t, err)
 	trainTo(t, first, 1, "first.safetensors")
 
-	second, err := resolveTable(t, root, continuedTable+"version: \"0.12\"\n", "id,dose,a,b,y", visitsOf(2))
+	second, err := resolveTable(t, root, continuedTable, "id,dose,a,b,y", visitsOf(2))
 	noError(t, err)
 	if group := second.Spec.Data.Test.Group; group != "id" {
 		t.Errorf("the job groups its rows by %q", group)

@@ -53,7 +53,7 @@ func TestImagesGetTheModelsPreprocessing(t *testing.T) {
 		{"dinov2", []string{"data.stretch=true", "data.size=28", "data.mean=0.5", "data.std=0.5"},
 			dataset.Images{Height: 28, Width: 28, Bicubic: true, Stretch: true, CropPct: 1, Pixels: halves}},
 		// An older version and a stated crop keep the published preprocessing.
-		{"timm-resnet", []string{"version=0.11"}, dataset.Images{Height: 40, Width: 40, Bicubic: true, CropPct: 0.95, Pixels: imageNet}},
+		{"timm-resnet", []string{"data.stretch=false"}, dataset.Images{Height: 40, Width: 40, Bicubic: true, CropPct: 0.95, Pixels: imageNet}},
 		{"timm-resnet", []string{"data.crop_pct=0.5"}, dataset.Images{Height: 40, Width: 40, Bicubic: true, CropPct: 0.5, Pixels: imageNet}},
 		{"resnet", []string{"data.stretch=false"}, dataset.Images{Height: 24, Width: 24, Bicubic: true, CropPct: 0.875, CropDown: true, Pixels: halves}},
 		{"vit", []string{"model.mode=lora"}, dataset.Images{Height: 24, Width: 24, Stretch: true, CropPct: 1, Pixels: halves}},
@@ -88,23 +88,21 @@ func TestSmallBatchesFreezeBatchNorm(t *testing.T) {
 	}
 }
 
-// In timm's ResNets, the names of a shortcut's convolution and of its norm differ only in a number.
+// A convolution in a shortcut has the name of a norm but for a number, and must not be frozen with the norms.
 func TestSmallBatchesStillTrainShortcuts(t *testing.T) {
-	for version, trainsThem := range map[string]bool{"0.12": true, "0.11": false} {
-		j, err := imageJob(t, "timm-resnet", "model.mode=full", "global_batch=8", "version="+version)
-		if err != nil {
-			t.Fatal(err)
-		}
-		norms := 0
-		for _, tensor := range j.Plan.Tensors() {
-			if strings.HasSuffix(tensor.Name, ".running_mean") {
-				norms += 2 * tensor.Shape[0] // A norm has a weight and a bias for each channel.
-			}
-		}
+	j, err := imageJob(t, "timm-resnet", "model.mode=full", "global_batch=8")
+	if err != nil {
+		t.Fatal(err)
+	}
 
-		if frozen := j.Plan.Parameters() - j.Plan.Trained(); (frozen == norms) != trainsThem {
-			t.Errorf("version %s: %d parameters are frozen, and the norms have %d", version, frozen, norms)
+	norms := 0
+	for _, tensor := range j.Plan.Tensors() {
+		if strings.HasSuffix(tensor.Name, ".running_mean") {
+			norms += 2 * tensor.Shape[0] // A norm has a weight and a bias for each channel.
 		}
+	}
+	if frozen := j.Plan.Parameters() - j.Plan.Trained(); frozen != norms {
+		t.Errorf("%d parameters are frozen, and the norms have %d", frozen, norms)
 	}
 }
 

@@ -99,12 +99,14 @@ func TestJobsThatDoNotGrowNameTheirNewValues(t *testing.T) {
 		"model: [layer_norm, dense]\nloss: mse\noptimizer: adam\nepochs: 1\nglobal_batch: 50\n")
 	trainTo(t, first, 0, "own.safetensors")
 
+	unchanged, _ := submit(t, root, "name: next\ndata: {train: 1.csv}\nmodel: auto.safetensors")
+	resolved := strings.ReplaceAll(string(unchanged.Spec.File()), "1.csv", "2.csv")
 	for text, want := range map[string]string{
-		"data: {train: 1.csv}\nmodel: auto.safetensors":                   "",
-		"data: {train: 2.csv}\nmodel: auto.safetensors\nversion: \"0.9\"": "start.grow",
-		"data: {train: 2.csv}\nmodel: own.safetensors":                    "train a new model",
+		"name: next\ndata: {train: 1.csv}\nmodel: auto.safetensors": "",
+		"name: next\ndata: {train: 2.csv}\nmodel: own.safetensors":  "train a new model",
+		resolved: "start.grow",
 	} {
-		j, _ := submit(t, root, "name: next\n"+text)
+		j, _ := submit(t, root, text)
 		warned := warningsOf(j, "new to the start model") != nil
 		if j.Spec.Start.Grow || warned != (want != "") || warned && warningsOf(j, want) == nil {
 			t.Errorf("%s\ngrows: %v; warnings: %v", text, j.Spec.Start.Grow, j.Warnings())
@@ -204,15 +206,13 @@ func TestRepeatedPhrasesAreTextsAndSpacedVectorsAreNamed(t *testing.T) {
 	}
 	hubtest.Write(t, root, "t.csv", strings.Join(lines, "\n"))
 
-	for version, want := range map[string]string{"0.9": "ignore", "0.10": "text"} {
-		spec, err := job.Decode("job.yaml", fmt.Appendf(nil, "name: t\nversion: %q\ndata: {train: t.csv, target: y}\n", version), nil)
-		noError(t, err)
-		_, table, err := prepare.Complete(t.Context(), spec, root)
-		noError(t, err)
+	spec, err := job.Decode("job.yaml", []byte("name: t\ndata: {train: t.csv, target: y}\n"), nil)
+	noError(t, err)
+	_, table, err := prepare.Complete(t.Context(), spec, root)
+	noError(t, err)
 
-		warnings := fmt.Sprint(table.Warnings)
-		if got := table.Column("name").Type; got != want || strings.Count(warnings, "space-separated numbers") != 1 {
-			t.Errorf("version %s: name is a %s, want %s; warnings: %s", version, got, want, warnings)
-		}
+	warnings := fmt.Sprint(table.Warnings)
+	if got := table.Column("name").Type; got != "text" || strings.Count(warnings, "space-separated numbers") != 1 {
+		t.Errorf("name is a %s; warnings: %s", got, warnings)
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func TestRenamedImagesOfATableKeepTheirSplits(t *testing.T) {
-	const text = "version: \"0.12\"\nname: job\nmodel: [{flatten: {from: photo}}, {dense: 2}]\nloss: cross_entropy\noptimizer: adam\nepochs: 1\nglobal_batch: 8\n" +
+	const text = "name: job\nmodel: [{flatten: {from: photo}}, {dense: 2}]\nloss: cross_entropy\noptimizer: adam\nepochs: 1\nglobal_batch: 8\n" +
 		"data: {format: csv, train: t.csv, target: y, columns: {photo: image, y: category, id: ignore},\n" +
 		"  inputs: {photo: [photo]}, test: {fraction: 0.2}}\n"
 

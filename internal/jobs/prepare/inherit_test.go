@@ -211,21 +211,23 @@ lanes: 2
 `
 
 // monthlyModel returns a data root with first.safetensors, and with more.csv, which has a new row at the top.
-func monthlyModel(t *testing.T) string {
+func monthlyModel(t *testing.T, overrides ...string) string {
 	root := t.TempDir()
 	writeRecords(t, root)
 	table, err := os.ReadFile(filepath.Join(root, "numbers.csv"))
 	noError(t, err)
 	hubtest.Write(t, root, "more.csv", strings.Replace(string(table), "\n", "\n7,0.5,Ulm,x,1\n", 1))
 	hubtest.Write(t, root, "classes.csv", string(table)+"7,0.5,Ulm,new,1\n8,0.5,Ulm,new,1\n")
-	_, first := submit(t, root, monthly)
+	_, first := submit(t, root, monthly, overrides...)
 	trainTo(t, first, 1, "first.safetensors")
 	return root
 }
 
 // Held-out records are known to be new to the start model and to all that it continued, or a warning names them.
 func TestContinuedJobWarnsOfTrainedRecords(t *testing.T) {
-	root := monthlyModel(t)
+	// A new job would avoid the trained records, or be refused. A resolved job keeps its split, and gets the warning.
+	const monthly = monthly + "resolved: true\n"
+	root := monthlyModel(t, "resolved=true")
 	for name, overrides := range map[string][]string{"same": nil, "leaky": {"data.train=more.csv"}} {
 		_, j := submit(t, root, monthly, append(overrides, fromFirst)...)
 		trainTo(t, j, 1, name+".safetensors")
@@ -298,22 +300,6 @@ func TestContinuedJobComparesTheRulesInEffect(t *testing.T) {
 		if diff := cmp.Diff(string(resolved.Spec.Canonical()), string(again.Spec.Canonical())); diff != "" {
 			t.Errorf("%s: resolving changes a resolved job:\n%s", setting, diff)
 		}
-	}
-}
-
-// The order in which a job of version 0.8 inherits its fields goes into the model file, and so into the hash.
-func TestOldJobInheritsTheRulesBeforeTheSplitter(t *testing.T) {
-	const text = "name: job\nversion: '0.8'\nedition: 10\ndata: {format: language, train: chat.jsonl, test: {fraction: 0.25}}\nmodel: base\n"
-	root := t.TempDir()
-	writeRecords(t, root)
-	addBase(t, root, "llama")
-	_, first := submit(t, root, text, "data.splitter=1")
-	trainTo(t, first, 1, "first.safetensors")
-
-	complete, _ := submit(t, root, text)
-	next, _ := submit(t, root, string(complete.Spec.Canonical()), fromFirst)
-	if got := string(next.Spec.Canonical()); !strings.Contains(got, "rules: 5, splitter: 1") {
-		t.Errorf("the job is\n%s", got)
 	}
 }
 
@@ -405,7 +391,6 @@ func TestAutomaticJobContinues(t *testing.T) {
 	}{
 		{text, []string{fromFirst, "data.train=wider.csv"}, true},
 		{fromFile, nil, true},
-		{fromFile, []string{"data.columns.age=number", "version=0.11"}, true},
 		{fromFile, []string{"data.columns.age=ignore"}, false},
 		{fromFile, []string{"data.train=numbers.csv"}, false},
 	} {

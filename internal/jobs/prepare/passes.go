@@ -3,7 +3,6 @@ package prepare
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -58,13 +57,7 @@ func (j *Job) RowsOn(w Worker) int {
 		return rows
 	}
 
-	// Each thread gets the default limit. Versions before 0.12 give it proportionally less on a link of more than
-	// 1 Gbit/s, and their plans depend on that.
-	wanted := defaultActivationLimit(plan) * float64(w.Threads)
-	if !defaults.Of(spec).Version.Table().PlansFastest {
-		const slowLink = 1e9
-		wanted = wanted * slowLink / max(float64(spec.Scale.BitsPerSecond), slowLink)
-	}
+	wanted := defaultActivationLimit(plan) * float64(w.Threads) // Each thread gets the default limit.
 	lane, state := j.Rows(1), j.MemoryFor(0, w.Lanes)
 	fit := min(wanted, float64((bytes-w.Others)/2)-state) / (j.MemoryFor(lane, w.Lanes) - state)
 	return max(rows, lane*evenGroup(w.Lanes, int(min(fit, float64(w.Lanes)))))

@@ -179,11 +179,12 @@ func (j *Job) Naive() map[string]float64 {
 //
 // It does not keep the initial weights in memory. If the job states the checksum of a weight file, FitOutline reads
 // only that file's header, and [Job.WithWeights] verifies the checksum later.
-func FitOutline(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
-	return refit(spec, root, data, (*Job).outlineShapes)
+func FitOutline(resolved job.Resolved, root string, data dataset.Manifests) (*Job, error) {
+	return refit(resolved, root, data, (*Job).outlineShapes)
 }
 
-func refit(spec *job.Spec, root string, data dataset.Manifests, start func(*Job) error) (*Job, error) {
+func refit(resolved job.Resolved, root string, data dataset.Manifests, start func(*Job) error) (*Job, error) {
+	spec := resolved.Spec()
 	tokenizers, err := spec.Data.LoadTokenizers(root, data.Train.Fit.Tokenizers)
 	if err != nil {
 		return nil, spec.Explain(err)

@@ -127,5 +127,9 @@ func TestNaive(t *testing.T) {
 
 // Fit is like [FitOutline], but also loads the initial weights.
 func Fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
-	return refit(spec, root, data, (*Job).loadWeights)
+	resolved, err := job.Reader{Kinds: spec.Net.Custom, Scope: spec.Data.Scope}.DecodeResolved("job.yaml", spec.Text())
+	if err != nil {
+		return nil, err
+	}
+	return refit(resolved, root, data, (*Job).loadWeights)
 }

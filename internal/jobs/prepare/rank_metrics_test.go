@@ -20,7 +20,6 @@ func TestAutomaticJobsReportRankMetrics(t *testing.T) {
 
 	for _, c := range []struct{ target, more, want string }{
 		{"rare", "model: auto", "average_precision"},
-		{"rare", "model: auto\nversion: \"0.11\"", ""},
 		{"even", "model: auto", ""},
 		{"score", "model: auto", ""},
 	} {

@@ -71,8 +71,8 @@ func ReadData(ctx context.Context, spec *job.Spec, root string) (dataset.Manifes
 	return resolve.ReadData(ctx, spec, root)
 }
 
-// Resolve is like [New], but does not load the initial weights. If the job uses pretrained models, the Spec of the
-// result has values for all settings that the job left open.
+// Resolve is like [New], but does not load the initial weights. The result has values for all settings that the job
+// left open. A job that is resolved already gets no defaults.
 func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	r, err := resolve.Job(ctx, spec, root, fitVariant)
 	if err != nil {

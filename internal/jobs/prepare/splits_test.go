@@ -113,7 +113,7 @@ func TestCopiesStayInOneSplit(t *testing.T) {
 	noError(t, err)
 	wantDisjoint(t, j, "text")
 
-	for _, override := range []string{"data.test.copies=apart", `version="0.11"`} {
+	for _, override := range []string{"data.test.copies=apart", "data.splitter=1"} {
 		j, err := resolveTable(t, t.TempDir(), automaticTable, "a,b,y", rows, override)
 		noError(t, err)
 		if values := valuesBySplit(t, j, "a"); countShared(values[shard.Test], values[shard.Train]) == 0 {

@@ -108,7 +108,7 @@ func TestChangedDataAreTestedOnUnseenRecords(t *testing.T) {
 			train := func(name, model string, records []labelled) map[shard.Split][]int {
 				t.Helper()
 				path, ids := f.write(t, root, name, records)
-				spec, err := job.Decode("job.yaml", fmt.Appendf(nil, "version: \"0.12\"\nname: job\nmodel: %s\noptimizer: adam\nepochs: 1\nglobal_batch: 8\n"+
+				spec, err := job.Decode("job.yaml", fmt.Appendf(nil, "name: job\nmodel: %s\noptimizer: adam\nepochs: 1\nglobal_batch: 8\n"+
 					"data: {train: %s, %s, test: {fraction: 0.2%s}, validation: {fraction: 0.1}}\n", model, path, f.data, stratify), nil)
 				noError(t, err)
 				j, err := prepare.New(t.Context(), spec, root)

@@ -67,7 +67,11 @@ func TestFitOutlineLeavesChecksumsToWithWeights(t *testing.T) {
 	weights[len(weights)-2] ^= 1
 	hubtest.Write(t, root, "model.safetensors", string(weights))
 
-	outline, err := prepare.FitOutline(accepted.Spec, root, dataset.Manifests{Train: accepted.Train.Manifest})
+	resolved, err := accepted.Spec.Resolved()
+	if err != nil {
+		t.Fatal(err)
+	}
+	outline, err := prepare.FitOutline(resolved, root, dataset.Manifests{Train: accepted.Train.Manifest})
 	noError(t, err)
 	if got, want := outline.Memory(1), accepted.Memory(1); got != want {
 		t.Errorf("%v bytes of memory, want %v", got, want)

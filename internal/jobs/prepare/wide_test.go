@@ -128,7 +128,7 @@ func TestLinearModelsLearnHowRareLabelsAre(t *testing.T) {
 		t.Errorf("the continued job has the groups %v, want that of the biases", j.Spec.Net.Groups)
 	}
 
-	for _, override := range []string{`version="0.11"`, "optimizer={sgd: {lr: 0.001}}"} {
+	for _, override := range []string{"optimizer={sgd: {lr: 0.001}}"} {
 		if _, j = submit(t, root, text, override); len(j.Spec.Net.Groups) != 0 {
 			t.Errorf("%s has the groups %v, want none", override, j.Spec.Net.Groups)
 		}

@@ -18,7 +18,7 @@ import (
 // argument if that job has one, and otherwise from the trained model.
 func (h *heir) adoptWordGroups(from *job.Spec) bool {
 	trained := cmp.Or(h.old.Training, h.old.Job)
-	if h.Has("groups") || !h.Defaults().RegularizesTexts || !hasOnlyWordGroups(from) && !hasOnlyWordGroups(trained) {
+	if h.Has("groups") || !hasOnlyWordGroups(from) && !hasOnlyWordGroups(trained) {
 		return false
 	}
 

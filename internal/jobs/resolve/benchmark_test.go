@@ -17,7 +17,7 @@ func TestBenchmarkWarmsUpAsTheWholeJob(t *testing.T) {
 		spec, err := resolve.Benchmark(whole.Spec, whole.Plan, length, 20, 0)
 		noError(t, err)
 
-		short, err := prepare.FitOutline(spec, root, dataset.Manifests{Train: whole.Train.Manifest})
+		short, err := prepare.FitOutline(asResolved(t, spec), root, dataset.Manifests{Train: whole.Train.Manifest})
 		noError(t, err)
 		if got, want := short.Plan.RateFactor(15), whole.Plan.RateFactor(15); got != want {
 			t.Errorf("%s: the factor of the rate is %g, want %g", schedule, got, want)

@@ -40,16 +40,14 @@ func withBitDepth(spec *job.Spec, seen *dataset.Summary) (*job.Spec, error) {
 		within = "data."
 	}
 
-	record := defaults.Of(spec)
-	record.Mark = markOf(spec)
-	d := &draft.Draft{Spec: draft.WithRecord(spec, record)}
+	d := &draft.Draft{Spec: spec}
 	switch train := seen.Train; {
-	case d.Has(within+"bit_depth") || d.Has(within+"black_level") || !d.LeavesReadingOpen():
+	case d.Has(within+"bit_depth") || d.Has(within+"black_level") || !d.LeavesReadingOpen() || defaults.Of(spec).Resolved:
 		return spec, nil
-	case train.BlackLevel > 0 && d.Defaults().MeasuresBlackLevel:
+	case train.BlackLevel > 0:
 		d.Set(within+"black_level", train.BlackLevel)
 		d.Set(within+"bit_depth", train.OffsetBitDepth)
-	case train.BitDepth > 0 && d.Defaults().MeasuresBitDepth:
+	case train.BitDepth > 0:
 		d.Set(within+"bit_depth", train.BitDepth)
 	default:
 		return spec, nil
@@ -70,7 +68,7 @@ func withBitDepth(spec *job.Spec, seen *dataset.Summary) (*job.Spec, error) {
 // Unicode forms.
 func (r *resolver) labels(ctx context.Context) (*job.Spec, error) {
 	d := r.draft()
-	if !d.Defaults().ChecksLabels || !d.LeavesReadingOpen() {
+	if !d.LeavesReadingOpen() {
 		return r.spec, nil
 	}
 

@@ -3,7 +3,6 @@ package resolve
 import (
 	"context"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -15,12 +14,12 @@ import (
 // that consists of a pretrained model and a new head.
 func (r *resolver) calibrate(context.Context) (*job.Spec, error) {
 	d := r.draft()
-	if r.defaults().TunesThresholds && !defaults.Of(r.spec).Resolved && d.MayUseNewFields() && heldout.Labels(r.spec, r.data.Train) != nil {
+	if heldout.Labels(r.spec, r.data.Train) != nil {
 		d.Set("tune_thresholds", true)
 		d.Because("tune_thresholds", "a threshold of 0.5 misses most labels that are rare or hard to predict")
 	}
 
-	if len(r.spec.Pretrained) == 0 || defaults.Of(r.spec).EndsDefaults() || !r.defaults().CalibratesClasses {
+	if len(r.spec.Pretrained) == 0 {
 		return d.Apply()
 	}
 	p := r.spec.Pretrained[0]

@@ -6,10 +6,9 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
-	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -34,28 +33,20 @@ func (r *resolver) chats(ctx context.Context) (*job.Spec, error) {
 	}
 
 	var maxRules, maxLength int
-	if d.LeavesRulesOfChatsOpen() {
-		maxRules = int(d.Defaults().DataRules)
+	if !d.Has("data.rules") && d.MayUseNewFields() {
+		maxRules = int(rules.Newest)
 	}
 	isUsual := !d.Has("data.length") && data.Tokenizers[0].Length == finetune.RecordLength
-	if isUsual && d.Start.Weights == "" && !defaults.Of(r.spec).Resolved && d.Defaults().MeasuresChats {
+	if isUsual && d.Start.Weights == "" {
 		maxLength = min(data.Context, maxChatLength)
 	}
 
 	version, length := dataset.NeededByChats(ctx, d.Data, r.root, maxRules, maxLength)
 	if version != d.Data.Rules() {
-		// A job that asks for the first edition (the oldest version of the numerics) cannot use newer parsing rules.
-		// Its rules are still written into the job, because normalizing the job may drop the field edition.
-		if d.Has("edition") && d.Edition == edition.First {
-			version, length = dataset.NeededByChats(ctx, d.Data, r.root, 0, maxLength)
-		}
 		d.Set("data.rules", version)
 	}
 
-	if d.Has("data.length") {
-		return namedLength(d, data)
-	}
-	if length != data.Tokenizers[0].Length {
+	if !d.Has("data.length") && length != data.Tokenizers[0].Length {
 		d.Replace("data.length", length)
 		d.Replace(pinnedLength, length)
 	}
@@ -63,12 +54,18 @@ func (r *resolver) chats(ctx context.Context) (*job.Spec, error) {
 }
 
 // namedLength applies a data.length that the user added after the job's tokenizer was fixed, as our warnings advise.
-// Jobs of versions before 0.9 ignore the field, and only get a note.
-func namedLength(d *draft.Draft, data *dataset.Language) (*job.Spec, error) {
+// A job that release 0.8 or older has resolved may state a length that never had an effect, so it only gets a note.
+func (r *resolver) namedLength(context.Context) (*job.Spec, error) {
+	d := r.draft()
+	data, ok := d.Data.Options.(*dataset.Language)
+	if !ok || len(data.Tokenizers) != 1 || !d.Has("data.length") {
+		return r.spec, nil
+	}
+
 	length, _ := d.Value("data.length").(int64)
 	switch {
 	case int(length) == data.Tokenizers[0].Length:
-	case !d.Defaults().MeasuresChats:
+	case ignoresLength(d.Spec):
 		d.Note("data.length has no effect, because this job was resolved by a version that fixes the length in another field; use " + remedy.Set(pinnedLength, length))
 	case data.Context > 0 && int(length) > data.Context:
 		return nil, d.Explain(nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but the model reads at most %d tokens; lower it", length, data.Context)})
@@ -79,12 +76,16 @@ func namedLength(d *draft.Draft, data *dataset.Language) (*job.Spec, error) {
 	return d.Apply()
 }
 
+func ignoresLength(spec *job.Spec) bool {
+	mark := defaults.Of(spec).Mark
+	return mark.Resolved && mark.Version < defaults.Release09
+}
+
 // withPinnedLength extends the warnings that advise changing data.length, so that they also mention the tokenizer's own
 // length field (pinnedLength). It does so for a fully configured job of a version before 0.9, in which data.length has
 // no effect.
 func withPinnedLength(given *job.Spec, warnings []dataset.Warning) []dataset.Warning {
-	mark := markOf(given)
-	if _, ok := given.Data.Options.(*dataset.Language); !ok || !mark.Resolved || mark.Version.Table().MeasuresChats {
+	if _, ok := given.Data.Options.(*dataset.Language); !ok || !ignoresLength(given) {
 		return warnings
 	}
 
@@ -105,6 +106,10 @@ func withReadingSettings(ctx context.Context, spec *job.Spec, root string) (*job
 	}
 
 	r := newResolver(spec, root)
-	err := r.run(ctx, []stage{{run: (*resolver).dataRules}, {run: (*resolver).chats}, {run: (*resolver).labels}, {run: (*resolver).masks}})
+	stages := []stage{{run: (*resolver).namedLength}}
+	if !defaults.Of(spec).Resolved {
+		stages = append(stages, []stage{{run: (*resolver).dataRules}, {run: (*resolver).chats}, {run: (*resolver).labels}, {run: (*resolver).masks}}...)
+	}
+	err := r.run(ctx, stages)
 	return r.spec, err
 }

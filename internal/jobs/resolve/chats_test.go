@@ -39,12 +39,9 @@ func TestChatsGetTheRulesAndTheLengthThatTheyNeed(t *testing.T) {
 		{"data.test=marked.jsonl", 7, 11, 1024},
 		{"data.train=marked.jsonl data.rules=5", 5, 9, 1024},
 		{"data.train=marked.jsonl edition=9", 5, 9, 1024},
-		{"data.train=marked.jsonl version=0.8", 5, 9, 1024},
 		{"data.train=pandas.csv data.format=language", 7, 11, 1024},
-		{"data.train=pandas.csv data.format=language version=0.8", 5, 9, 512},
 		{"data.train=long.jsonl", 5, 9, 2048},
 		{"data.train=long.jsonl data.length=1024", 5, 9, 1024},
-		{"data.train=long.jsonl version=0.8", 5, 9, 1024},
 	} {
 		given := decode(t, text, strings.Fields(c.sets)...)
 		j := resolveScaled(t, root, given)
@@ -53,7 +50,7 @@ func TestChatsGetTheRulesAndTheLengthThatTheyNeed(t *testing.T) {
 			t.Errorf("%s: want rules %d, edition %d and length %d, got\n%s", c.sets, c.rules, c.edition, c.length, spec.Canonical())
 		}
 
-		for _, stored := range [][]byte{spec.Canonical(), resolve.File(spec)} {
+		for _, stored := range [][]byte{spec.Text(), spec.File()} {
 			again, err := job.Decode("stored.yaml", stored, nil)
 			noError(t, err)
 			if again := resolveScaled(t, root, again).Spec.Canonical(); !bytes.Equal(again, spec.Canonical()) {
@@ -61,24 +58,26 @@ func TestChatsGetTheRulesAndTheLengthThatTheyNeed(t *testing.T) {
 			}
 		}
 
-		pasted := resolveScaled(t, root, decode(t, string(resolve.File(spec)), "data.length=1536")).Spec
+		pasted := resolveScaled(t, root, decode(t, string(spec.File()), "data.length=1536")).Spec
 		applied, noted := pasted.Data.Tokenizers()[0].Length == 1536, len(defaults.Of(pasted).Notes) > len(defaults.Of(spec).Notes)
-		if old := strings.Contains(c.sets, "version=0.8"); applied == old || !noted {
+		if !applied || !noted {
 			t.Errorf("%s: another length gives the notes %q, and\n%s", c.sets, defaults.Of(pasted).Notes, pasted.Canonical())
 		}
 
 		if spec.Has("data.length") {
 			const field = "data.tokenizers[0].length"
-			undone := resolveScaled(t, root, decode(t, string(resolve.File(spec)), field+"=1536")).Spec
+			undone := resolveScaled(t, root, decode(t, string(spec.File()), field+"=1536")).Spec
 			if notes := defaults.Of(undone).Notes; !strings.Contains(fmt.Sprint(notes), field+" changes from 1536") {
 				t.Errorf("%s: another pinned length gives the notes %q", c.sets, notes)
 			}
 		}
-		if c.sets == "data.train=long.jsonl version=0.8" {
+		// A job that release 0.8 has resolved keeps the length of its tokenizer, whatever its data.length is.
+		if c.sets == "data.train=long.jsonl data.length=1024" {
 			const field = "the field is data.tokenizers[0].length"
-			again := resolveScaled(t, root, decode(t, string(resolve.File(spec))))
-			if first, second := fmt.Sprint(j.Data.Warnings), fmt.Sprint(again.Data.Warnings); strings.Contains(first, field) || !strings.Contains(second, field) {
-				t.Errorf("the job warns %s, and the resolved one %s", first, second)
+			old := resolveScaled(t, root, decode(t, string(spec.Canonical()), "resolved=true", "data.length=1536"))
+			first, second := fmt.Sprint(j.Data.Warnings), fmt.Sprint(old.Data.Warnings)
+			if strings.Contains(first, field) || !strings.Contains(second, field) || old.Spec.Data.Tokenizers()[0].Length != 1024 {
+				t.Errorf("the job warns %s, and the old one %s", first, second)
 			}
 		}
 

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	numberfmt "github.com/lockstep-ml/lockstep/internal/base/number"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
@@ -88,13 +87,7 @@ func scaleOf(given *job.Spec, c survey.Cluster) job.Scale {
 	}
 	s.Machines = min(max(c.Useful(), given.Workers.Min), most)
 
-	version := defaults.Of(given).Version
-	// Guess the job's version of the defaults only if the job has a "scale" section. A job with neither that section
-	// nor a stated version could be mistaken for a fully configured job of an old release.
-	if given.Scale != nil {
-		version = markOf(given).Version
-	}
-	if speeds := measuredSpeeds(c, most); survey.Uneven(speeds) && version.Table().PlansSpeeds {
+	if speeds := measuredSpeeds(c, most); survey.Uneven(speeds) {
 		s.Machines, s.Speeds = most, roundSpeeds(speeds)
 	}
 	return s
@@ -138,29 +131,7 @@ func (r Resolution) clusterNotes(given *job.Spec, c survey.Cluster) []string {
 	if c.Source == survey.OneMachine {
 		return notes
 	}
-	return append(notes, j.withPlanVersion(given).timeNotes(r.plan, c, s)...)
-}
-
-// withPlanVersion returns the job with the version of the defaults that it would get if the user added a "scale"
-// section. A complete job without a version counts as one of an old release, but only until it asks for a plan. Advice
-// from that release's planner would therefore describe a plan that the user never gets.
-func (j *Fitted) withPlanVersion(given *job.Spec) *Fitted {
-	if given.Scale != nil {
-		return j
-	}
-	asking := *given
-	asking.Scale = &job.Scale{}
-	record := defaults.Of(j.Spec)
-	if markOf(&asking).Version == record.Version {
-		return j
-	}
-
-	record.Mark = markOf(&asking)
-	newer, err := j.Fit(draft.WithRecord(j.Spec, record), j.Data)
-	if err != nil { // The notes are only advice, so they must not make a valid job fail.
-		return j
-	}
-	return newer
+	return append(notes, j.timeNotes(r.plan, c, s)...)
 }
 
 // differenceNotes returns a note if the job's "scale" section does not match the real cluster. The last argument is the
@@ -247,9 +218,6 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 			with += " and " + remedy.Set("scale.adjust", all.named)
 			all = *all.adjusted
 		}
-		// The plans of versions before 0.12 ignore workers.min, but the scheduler does not.
-		all.machines = max(all.machines, all.job.fewestMachines(s))
-		all.seconds = cmp.Or(all.allowance, 1) * newPlanner(j, s).variantSeconds(all.job, all.machines)
 		if all.seconds > hardlySooner*now.seconds {
 			note += "; a plan would save little time"
 			break
@@ -257,9 +225,6 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 		note += "; with " + with + ", " + all.duration() + j.earlyStopNote()
 		if sooner := now.total() / all.total(); sooner >= muchSooner {
 			note += fmt.Sprintf(": %.1f times sooner, but that changes the result", sooner)
-			if all.qualityRisk() != "" {
-				note += " and may lose quality"
-			}
 		}
 		soonest = min(soonest, all.seconds)
 	}
@@ -312,7 +277,7 @@ func (j *Fitted) loraNotes(s job.Scale, seconds float64) []string {
 
 	c := lora.estimateUnchanged(s)
 	if j.Spec.Scale != nil {
-		c = newPlanner(lora, s).best()
+		c = newPlanner(lora, s).fastest()
 	}
 	if seconds < muchSooner*c.seconds {
 		return nil

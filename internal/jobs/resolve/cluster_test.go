@@ -113,7 +113,6 @@ func TestExpandMachinesNamesUnevenSpeeds(t *testing.T) {
 		"seed=1":                "{machines: 4, network: 10Gbit, cores: 1, speeds: [0.5, 0.11]}",
 		"workers.max=1":         "{machines: 1, network: 10Gbit, cores: 1}",
 		"scale.speeds=[3, 2,1]": "{machines: 4, network: 10Gbit, cores: 1, speeds: [3, 2, 1]}",
-		"version='0.9'":         "{machines: 4, network: 10Gbit, cores: 1}",
 	} {
 		if got, _ := resolve.ExpandMachines(decode(t, tunedLayers, "scale.machines=all", set), c); got != "scale="+want {
 			t.Errorf("%s: got %s", set, got)

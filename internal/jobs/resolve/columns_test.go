@@ -38,7 +38,6 @@ func TestEncoderReadsQueriesButNotCategories(t *testing.T) {
 		"a split by short queries":  {"wish", short, "data.test.group=wish", true},
 		"a split by long queries":   {"wish", func(int) string { return words(7) }, "data.validation.group=wish", true},
 		"queries that are ignored":  {"query", short, "data.columns.query=ignore", false},
-		"queries of version 0.11":   {"query", short, "version=0.11", false},
 		"a category of two words":   {"channel", func(i int) string { return []string{"by mail", "by phone"}[i%2] }, "seed=0", false},
 		"names of people":           {"author", person, "seed=0", false},
 		"a split by people":         {"author", person, "data.test.group=author", false},
@@ -90,6 +89,5 @@ func TestContinuedModelRefusesTheTypeOfAnUnreadColumn(t *testing.T) {
 		}
 
 		resolved(t, root, text, "data.columns.agent=ignore", "data.columns.rooms=number")
-		resolved(t, root, text, "data.columns.agent=category", "version=0.11")
 	}
 }

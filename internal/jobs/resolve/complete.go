@@ -50,7 +50,7 @@ func (r *resolver) complete(ctx context.Context) (*job.Spec, error) {
 // withOneLine gives a job with "model: auto" the same defaults as a command without a job file, unless the job sets
 // model.auto.one_line itself. All interfaces then train the same model from the same data.
 func withOneLine(spec *job.Spec) *job.Spec {
-	if spec.Auto == nil || spec.Has("model.auto.one_line") || !defaults.Of(spec).Version.Table().UnifiesAutoJobs {
+	if spec.Auto == nil || spec.Has("model.auto.one_line") {
 		return spec
 	}
 

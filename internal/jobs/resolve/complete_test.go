@@ -21,7 +21,6 @@ func TestJobFilesGetTheDefaultsOfCommands(t *testing.T) {
 		"":                                 true,
 		"model: auto":                      true,
 		"model: {auto: {one_line: false}}": false,
-		"version: 0.11":                    false,
 	} {
 		j, err := resolveTwice(t, root, "data: {train: sales.csv, target: units, time: day, horizon: 2}\n"+further)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -28,9 +29,9 @@ func (r *resolver) splitByColumn(context.Context) (*job.Spec, error) {
 	for _, path := range deferred(r.spec) {
 		switch path {
 		case "data.test.group", "data.test.time":
-			d.Set("data.test.fraction", r.defaults().TestFraction)
+			d.Set("data.test.fraction", defaults.TestFraction)
 		case "data.validation.group", "data.validation.time":
-			d.Set("data.validation.fraction", r.defaults().ValidationFraction)
+			d.Set("data.validation.fraction", defaults.ValidationFraction)
 		}
 	}
 	if d.Settings == nil {

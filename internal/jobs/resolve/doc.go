@@ -32,19 +32,15 @@
 // [Job] runs all stages. [Complete] and [Pin] run the early stages on the user's machine, which has the files from the
 // Hugging Face Hub. When a coordinator runs those stages again, they find nothing left to do.
 //
-// # Versions
+// # A job is resolved once
 //
-// Defaults change between releases, so every job has a version, which selects a table in package defaults. The result
-// of resolving depends only on the job, its files and its version. From version 0.9 on, the result is in a normal form,
-// so that equal settings have the same text (normal.go). A job is written in three ways:
+// Only today's defaults exist. A job that is resolved never runs the stages again (load.go), so a changed default cannot
+// change its model. The result is in a normal form, so that equal settings have the same text (normal.go). A resolved
+// job is written in three ways:
 //
-//   - job.Spec.Canonical is the text in model files, and therefore in hashes. It has no version, and states only the
-//     edition (the version of the numerics) and the parsing rules that the job needs.
-//   - [Text] adds the mark, a comment with the version, which older workers ignore. Requests, the Raft log and
-//     checkpoints use this form.
-//   - [File] is for users. It states the version in a field, and means the same to a YAML 1.1 parser.
-//
-// All code that guesses the version of a job or a search without a mark is in unmarked.go.
+//   - job.Spec.Canonical is the text in model files, and therefore in hashes.
+//   - job.Resolved.Text adds a comment that marks the job as resolved. Requests, the Raft log and checkpoints use it.
+//   - job.Spec.File is for users. It has the fields "resolved" and "edition", and means the same to a YAML 1.1 parser.
 //
 // # Cost
 //

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -21,18 +19,17 @@ func TestOnlyJobsWithOutlierChannelsGetEdition10(t *testing.T) {
 		{"LoRA", wide, tunedLlama, "", 10},
 		{"full", wide, tunedLlama, "model.mode=full", 10},
 		{"int8", wide, tunedLlama, "precision=int8", 10},
-		{"opted out", wide, tunedLlama, "edition=9", 9},
+		{"opted out", wide, tunedLlama, "edition=9 precision=mixed", 9},
 		{"float32", wide, tunedLlama, "precision=float32", 9},
 		{"narrow", narrow, tunedLlama, "precision=mixed", 9},
 		{"from scratch", wide, ownGPT, "scale.machines=2", 9},
-		{"trial of an old search", wide, string(defaults.Mark{Version: defaults.Release07}.AddTo([]byte(tunedLlama))), "", 9},
 	} {
 		j := resolveScaled(t, c.root, decode(t, c.text, strings.Fields(c.sets)...))
-		if is10 := c.want == 10; j.Spec.Edition != c.want || j.Spec.Has("edition") != (is10 || c.sets == "edition=9") || j.Plan.HasOutlierChannels() != is10 {
+		if is10 := c.want == 10; j.Spec.Edition != c.want || j.Spec.Has("edition") != is10 || j.Plan.HasOutlierChannels() != is10 {
 			t.Errorf("%s: want edition %d, got\n%s", c.name, c.want, j.Spec.Canonical())
 		}
 
-		for _, text := range [][]byte{j.Spec.Canonical(), resolve.Text(j.Spec), resolve.File(j.Spec)} {
+		for _, text := range [][]byte{j.Spec.Text(), j.Spec.File()} {
 			stored, err := job.Decode("stored.yaml", text, nil)
 			noError(t, err)
 			if again := resolveScaled(t, c.root, stored); !maps.Equal(hashed(t, again), hashed(t, j)) {

@@ -43,7 +43,7 @@ func FittedOf(j Resolved) *Fitted { return j.resolvedJob() }
 
 // Best returns the estimated seconds of the best plan, and its settings.
 func (p *planner) Best() (seconds float64, settings string) {
-	c := p.best()
+	c := p.fastest()
 	return c.seconds, c.describe()
 }
 

@@ -12,9 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -121,9 +119,9 @@ func writeImages(t *testing.T, root string) {
 	}
 }
 
-// writeModel writes the untrained model of one of ownJobs to NAME.safetensors, with the defaults of the recorded jobs.
+// writeModel writes the untrained model of one of ownJobs to NAME.safetensors.
 func writeModel(t *testing.T, root, name string) {
-	j, err := prepare.New(t.Context(), resolve.WithVersion(decode(t, ownJobs()[name]), defaults.Release07), root)
+	j, err := prepare.New(t.Context(), decode(t, ownJobs()[name], "data.splitter=2"), root)
 	noError(t, err)
 	writeModelOf(t, j, root, name)
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/finetune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -30,7 +29,7 @@ func (r *resolver) groups(context.Context) (_ *job.Spec, err error) {
 	d := r.draft()
 	d.Set("groups", r.defaultGroups())
 	d.Because("groups", "new layers have %g times the learning rate, and vectors no weight decay", r.headFactor())
-	if d.Has("groups") && r.headFactor() > 1 && !raisesSomeRate(r.spec) && r.hasNewLayers() && !defaults.Of(r.spec).Resolved {
+	if d.Has("groups") && r.headFactor() > 1 && !raisesSomeRate(r.spec) && r.hasNewLayers() {
 		d.Note(fmt.Sprintf("the job sets groups, so new layers do not get the default lr_factor of %g; to keep that, "+
 			"copy the groups that `lockstep validate --resolved` shows for the job without them", r.headFactor()))
 	}
@@ -116,9 +115,6 @@ func (r *resolver) defaultGroups() []any {
 func (r *resolver) vectorPatterns() func(pattern string) string {
 	numbers := regexp.MustCompile(`\b\d+\b`)
 	widen := func(pattern string) string { return numbers.ReplaceAllLiteralString(pattern, `\d+`) }
-	if !r.defaults().GroupsOnlyVectors {
-		return widen
-	}
 
 	ofMatrices := map[string]bool{}
 	for _, t := range r.ungrouped.Plan.Tensors() {

@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/weights"
+	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -56,8 +56,7 @@ func newValuesOf(spec *job.Spec, old *weights.Origin, m *shard.Manifest) newValu
 // the data. The caller must then read the data again. A job that does not need the field is returned unchanged, so that
 // older workers can still run it. A job that may not get this default is also returned unchanged.
 func (n newValues) withGrowth(spec *job.Spec) (*job.Spec, error) {
-	mark := markOf(spec)
-	if !n.canGrow || !mark.Version.Table().GrowsInputs || mark.EndsDefaults() || spec.Has("edition") && spec.Edition == edition.First {
+	if !n.canGrow || !(&draft.Draft{Spec: spec}).MayUseNewFields() {
 		return spec, nil
 	}
 

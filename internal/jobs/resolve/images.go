@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
@@ -21,7 +20,7 @@ import (
 // A job that asks for a crop keeps it, and a job that continues a model resizes its images as that model did.
 func (r *resolver) wholeImages(context.Context) (*job.Spec, error) {
 	d := r.draft()
-	if !d.Defaults().KeepsWholeImages || d.Start.Weights != "" || defaults.Of(d.Spec).EndsDefaults() {
+	if d.Start.Weights != "" {
 		return r.spec, nil
 	}
 
@@ -39,7 +38,7 @@ func (r *resolver) wholeImages(context.Context) (*job.Spec, error) {
 // masks sets data.masks if the images of a job include the segmentation masks of its photos.
 func (r *resolver) masks(ctx context.Context) (*job.Spec, error) {
 	d := r.draft()
-	if !d.Defaults().SkipsMasks || d.Has("data.masks") || defaults.Of(d.Spec).EndsDefaults() {
+	if d.Has("data.masks") {
 		return r.spec, nil
 	}
 

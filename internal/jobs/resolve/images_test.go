@@ -17,7 +17,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -89,7 +88,7 @@ func resolveTwice(t *testing.T, root, text string, overrides ...string) (*prepar
 		return nil, err
 	}
 
-	first := resolve.File(j.Spec)
+	first := j.Spec.File()
 	if spec, err = job.Decode("resolved.yaml", first, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +96,7 @@ func resolveTwice(t *testing.T, root, text string, overrides ...string) (*prepar
 	if err != nil {
 		t.Fatal(err)
 	}
-	if second := resolve.File(again.Spec); !bytes.Equal(first, second) {
+	if second := again.Spec.File(); !bytes.Equal(first, second) {
 		t.Errorf("the resolved job\n%s\nbecame\n%s", first, second)
 	}
 	return j, nil
@@ -119,7 +118,6 @@ func TestMasksAreLeftOut(t *testing.T) {
 		"unpaired files stay": {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": flatMask, "CLASS/other#.png": noisyPhoto}, nil, []string{"*.png"}, 24},
 
 		"turned off":            {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": flatMask}, []string{"data.masks=[]"}, nil, 24},
-		"an older version":      {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": flatMask}, []string{"version=0.11"}, nil, 24},
 		"people in face masks":  {map[string]painter{"CLASS/#.png": noisyPhoto, "CLASS/#_mask.png": noisyPhoto}, nil, nil, 24},
 		"drawings in two forms": {map[string]painter{"CLASS/#.jpg": flatMask, "CLASS/#.png": flatMask}, nil, nil, 24},
 		"photos by night":       {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": darkPhoto}, nil, nil, 24},
@@ -154,11 +152,10 @@ func TestModelsSeeWholeImages(t *testing.T) {
 	for text, want := range map[string]bool{
 		"data: {train: photos}":                                            true,
 		"data: {train: photos.csv, target: kind}":                          true,
-		"version: 0.12\n" + ownLayers:                                      true,
 		"data: {train: photos, stretch: false}":                            false,
 		"data: {train: photos.csv, target: kind, image: {stretch: false}}": false,
-		"version: 0.11\ndata: {train: photos}":                             false,
-		ownLayers:                                                          false, // A complete job without a version keeps its hash.
+		ownLayers:                      true,
+		"resolved: true\n" + ownLayers: false,
 	} {
 		j, err := resolveTwice(t, root, text)
 		if err != nil {
@@ -179,7 +176,7 @@ func TestSplitsAreNotTakenForClasses(t *testing.T) {
 	if _, err := resolveTwice(t, root, "data: {train: photos}"); err == nil || !strings.Contains(err.Error(), "extra, test, train, which look like splits") {
 		t.Errorf("got %v, want a refusal", err)
 	}
-	for _, text := range []string{"data: {train: {path: photos, under: .}}", "version: 0.11\ndata: {train: photos}"} {
+	for _, text := range []string{"data: {train: {path: photos, under: .}}"} {
 		if _, err := resolveTwice(t, root, text); err != nil {
 			t.Errorf("%s: %v", text, err)
 		}

@@ -147,9 +147,8 @@ func (h *heir) inheritData(fields []nn.Field) {
 			}
 		case "data.rules":
 			// A new language model job does not inherit the default rules, because a later stage chooses the rules that its
-			// chats need. Jobs of version 0.8 or earlier must inherit the field here, even if it has the default value.
-			// The order of their fields is stored in the model file, so adding the field later would change their hash.
-			if h.LeavesRulesOfChatsOpen() && mayRaiseRules(h.old.Job) {
+			// chats need.
+			if !h.Has("data.rules") && mayRaiseRules(h.old.Job) {
 				continue
 			}
 		}
@@ -187,7 +186,7 @@ func (h *heir) inheritLoss() {
 	old := h.old.Job
 	if !h.Has("loss") && !h.Has("outputs") {
 		h.copy(old, "loss", "outputs", "metrics")
-	} else if h.Defaults().InheritsMetrics && sameSetting(h.Spec, old, "loss") {
+	} else if sameSetting(h.Spec, old, "loss") {
 		h.copy(old, "metrics")
 	}
 }

@@ -44,7 +44,7 @@ func allJobs(t *testing.T) map[string]string {
 		t.Fatal("no examples: ", err)
 	}
 	local := strings.NewReplacer("-ubyte.gz", "-ubyte", "hf://timm/resnet18.a1_in1k", "resnet",
-		", intent: ignore", "", // The pairs of newRoot, from which the digests were recorded, have no such column.
+		", intent: ignore", "", // The pairs of newRoot have no such column.
 		"hf://sentence-transformers/all-MiniLM-L6-v2", "bert", "hf://HuggingFaceTB/SmolLM2-135M-Instruct", "llama")
 	photos := []string{"data.train=photos", "data.test=photos", "start=null"}
 	overrides := map[string][]string{
@@ -60,7 +60,7 @@ func allJobs(t *testing.T) map[string]string {
 		text, err := os.ReadFile(file)
 		noError(t, err)
 		name := filepath.Base(filepath.Dir(file))
-		jobs["examples/"+name] = string(decode(t, local.Replace(string(text)), append(overrides[name], "version=null")...).Canonical())
+		jobs["examples/"+name] = string(decode(t, local.Replace(string(text)), append(overrides[name], "resolved=null")...).Canonical())
 	}
 	return jobs
 }
@@ -93,4 +93,11 @@ func resolved(t *testing.T, root, text string, overrides ...string) *prepare.Job
 	j, err := prepare.Resolve(t.Context(), decode(t, text, overrides...), root)
 	noError(t, err)
 	return j
+}
+
+func asResolved(t *testing.T, spec *job.Spec) job.Resolved {
+	t.Helper()
+	resolved, err := spec.Resolved()
+	noError(t, err)
+	return resolved
 }

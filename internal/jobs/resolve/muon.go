@@ -46,7 +46,7 @@ func (r *resolver) muon(context.Context) (*job.Spec, error) {
 	if r.spec.Scale != nil && !leavesMuonOpen(r.spec) {
 		return r.spec, nil
 	}
-	if r.spec.Net.Optimizer.Kind != "muon" || !measuredWithMuon(r.spec) || !r.defaults().TunesMuon {
+	if r.spec.Net.Optimizer.Kind != "muon" || !measuredWithMuon(r.spec) {
 		return r.spec, nil
 	}
 	j, err := r.fitted()

@@ -1,32 +1,21 @@
 package resolve
 
 import (
-	"bytes"
 	"cmp"
-	"context"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
-	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// The normal form gives all jobs with equal settings the same text, and therefore the same hash. From version 0.9 on, a
-// job is normalized twice. The first time is before the stages, so that the job's spelling does not affect their
-// choices. The second time is after the stages, for the model file.
-//
-// The result is a valid resolved job for release 0.8 too, whose coordinators and workers give it the same hash, unless
-// it uses a field of a later edition.
-
-func (r *resolver) normalizes() bool {
-	return r.defaults().NormalForm && !defaults.Of(r.spec).EndsDefaults()
-}
+// The normal form gives all jobs with equal settings the same text, and therefore the same hash. A job is normalized
+// twice. The first time is before the stages, so that the job's spelling does not affect their choices. The second time
+// is after the stages, for the model file.
 
 // respell rewrites the job in the canonical spelling. Fields that the user set to their default value are kept, because
 // resolving might otherwise choose a different value.
@@ -34,9 +23,6 @@ func (r *resolver) normalizes() bool {
 // The default recipe and the default options of cross_entropy are removed nonetheless. If they stayed, the job would
 // look customized, and would miss Muon's tuned settings and calibration.
 func (r *resolver) respell() error {
-	if !r.normalizes() {
-		return nil
-	}
 	spec, err := r.spec.Normalized(func(path string) bool {
 		return !strings.HasPrefix(path, "loss.cross_entropy.") && (path != "recipe" || r.spec.Start.Weights != "")
 	})
@@ -60,13 +46,9 @@ func (r *resolver) respell() error {
 	return nil
 }
 
-// normalize converts a fully configured job to its normal form, in which equal settings have the same text. That form
-// omits every field that has its default value, unless filling in the defaults again would then set the field, for
-// example from the model that the job continues.
-func (r *resolver) normalize(ctx context.Context, training []stage, seen *dataset.Summary) error {
-	if !r.normalizes() {
-		return nil
-	}
+// normalize converts a job whose stages have run to its normal form, in which equal settings have the same text. That
+// form omits the fields that have their default value, apart from a few.
+func (r *resolver) normalize() error {
 	if err := r.respell(); err != nil {
 		return err
 	}
@@ -74,68 +56,52 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 	if err != nil {
 		return err
 	}
-
-	// Find the fields that must stay. Remove the default values from a copy of the job, and see which fields the stages
-	// fill in again.
-	trial := resolver{root: r.root, fit: r.fit, data: r.data, train: r.train}
-	if trial.spec, err = full.Normalized(isStated); err != nil {
-		return err
-	}
-	if trial.spec, err = without(trial.spec, "edition"); err != nil {
-		return err
-	}
-	if trial.spec, err = withBitDepth(trial.spec, seen); err != nil {
-		return err
-	}
-	inheriting := []stage{{run: (*resolver).inherit}, {run: (*resolver).splitter}, {run: (*resolver).labels},
-		{run: (*resolver).masks}, {run: (*resolver).wholeImages}, {run: (*resolver).splitByContent}}
-	if err := trial.run(ctx, slices.Concat(inheriting, training)); err != nil {
-		return err
-	}
-
-	if full, err = withNeededEdition(full, trial.spec, r.defaults().Edition); err != nil {
-		return err
-	}
-	normal, err := full.Normalized(func(path string) bool { return isStated(path) || trial.spec.Has(path) })
+	declined := r.declinedDefaults()
+	normal, err := full.Normalized(func(path string) bool { return isStated(path) || slices.Contains(declined, path) })
 	if err != nil {
 		return err
 	}
 
 	record := defaults.Of(normal)
 	record.Settings = Settings(r.spec)
-	// If the job has not changed, it was fully configured already and lacks no default. Drop the notes that this run
-	// has added.
-	if bytes.Equal(File(normal), File(r.given)) {
-		record.Notes = defaults.Of(r.given).Notes
-	}
-	r.spec = draft.WithRecord(normal, record)
+	r.spec = draft.WithRecord(normal.WithoutImpliedEdition(), record)
 	return nil
 }
 
-// withNeededEdition keeps or sets the job field "edition" (the version of the numerics) if it has an effect, and
-// removes it otherwise. The second argument is the same job with its defaults filled in after that field was removed.
-// The third is the newest edition that the job's version chooses.
-func withNeededEdition(spec, trial *job.Spec, ofVersion int) (*job.Spec, error) {
-	switch numerics := edition.Numerics(spec.Edition); {
-	// The job opts out of a newer edition that it would otherwise get.
-	case spec.Edition == edition.First && trial.Edition > edition.First:
-		return spec, nil
-	// Editions 10 to 13 compute the same results, so all of them opt out by one spelling. That cannot be 10, which
-	// jobtext.File takes for a default.
-	case numerics < edition.Numerics(trial.Edition):
-		return spec.With(job.Setting{Path: "edition", Value: max(spec.Edition, 13)})
-	// The job asks for newer numerics than its version has.
-	case numerics > ofVersion:
-		return spec, nil
-	case trial.Has("edition"):
-		return spec.With(trial.Copy("edition"))
+// declinedDefaults returns the fields that have the default of the schema only if the user has declined the value that a
+// stage would choose. They must stay in the job, or that value would come back. A job that continues the model inherits
+// only stated fields, and a coordinator of release 0.12 runs some of its stages even on a resolved job.
+func (r *resolver) declinedDefaults() (paths []string) {
+	d := r.draft()
+	if d.Data.MayDrawByContent() {
+		paths = append(paths, "data.splitter")
 	}
-	return without(spec, "edition")
+
+	if len(d.Pretrained) > 0 {
+		paths = append(paths, "groups", "schedule", "workers.features")
+		if kind := d.Net.Optimizer.Kind; hasAdamsRates(kind) {
+			paths = append(paths, "optimizer."+kind+".clip_norm")
+		}
+		if r.cachesFeatures() {
+			paths = append(paths, "shuffle")
+		}
+	}
+
+	if h := (&heir{*d, r.start}); h.sameFormat() {
+		for _, f := range h.encodingFields() {
+			if r.start.Job.Has(f.Name) {
+				paths = append(paths, f.Name)
+			}
+		}
+	}
+	if old := r.start.Training; old != nil && old.Draws > 1 {
+		paths = append(paths, "draws", "shuffle")
+	}
+	return paths
 }
 
 // stateEssentials adds the fields that a resolved job always states, even if they have their default value. People who
-// read a job look for these fields, and their absence would trigger several other defaults. The returned function
-// reports whether a path is one of them.
+// read a job look for these fields. The returned function reports whether a path is one of them.
 func stateEssentials(spec *job.Spec) (full *job.Spec, isStated func(path string) bool, err error) {
 	optimizer := spec.Net.Optimizer
 	values := object{"lanes": spec.Lanes, "optimizer." + optimizer.Kind + ".lr": learningRate(optimizer)}
@@ -187,21 +153,18 @@ func without(spec *job.Spec, path string) (*job.Spec, error) {
 }
 
 // sameSetting reports whether the first job sets the field at the given path, and to the same value as the second job.
-// If the first job is of version 0.9 or later, different spellings of a value count as equal.
+// Different spellings of a value count as equal.
 func sameSetting(spec, other *job.Spec, path string) bool {
-	value := func(s *job.Spec) any {
-		if defaults.Of(spec).Version.Table().NormalForm {
-			s = Comparable(s)
-		}
-		return s.Value(path)
-	}
-	return spec.Has(path) && reflect.DeepEqual(value(spec), value(other))
+	return spec.Has(path) && reflect.DeepEqual(Comparable(spec).Value(path), Comparable(other).Value(path))
 }
 
 // Comparable returns the job in normal form and without default values, so that its fields can be compared with another
 // job's. The result must not be used for training.
 func Comparable(spec *job.Spec) *job.Spec {
-	normal, _ := spec.Normalized(nil) // Ignore the error: at worst, two spellings of a value compare as different.
+	// State the edition, which one job may state and another imply. Ignore the errors: at worst, two spellings of a value
+	// compare as different.
+	stated, _ := spec.With(job.Setting{Path: "edition", Value: spec.Edition}, job.Setting{Path: "version"})
+	normal, _ := cmp.Or(stated, spec).Normalized(nil)
 	return cmp.Or(normal, spec)
 }
 

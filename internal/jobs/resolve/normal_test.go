@@ -1,7 +1,6 @@
 package resolve_test
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -15,18 +14,15 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
-
-const newest = "version=0.12"
 
 // hashed returns all that a model file has of a job, whose text also decides its tensors.
 func hashed(t *testing.T, j *prepare.Job) map[string]string {
@@ -117,7 +113,7 @@ func unstatedDefaults(spec *job.Spec) (overrides []string) {
 		}
 	}
 	for _, s := range []job.Setting{{Path: "schedule", Value: "constant"}, {Path: "recipe", Value: "supervised"}, {Path: "draws", Value: 1},
-		{Path: "augment", Value: []any{}}, {Path: "edition", Value: edition.Newest}, {Path: "data.rules", Value: spec.Data.Rules()}} {
+		{Path: "augment", Value: []any{}}, {Path: "data.rules", Value: spec.Data.Rules()}} {
 		if !spec.Has(s.Path) && s.Value != 0 {
 			overrides = append(overrides, s.Override())
 		}
@@ -130,8 +126,8 @@ func TestEqualSettingsGiveOneHash(t *testing.T) {
 	root := newRoot(t)
 	for name, text := range tier.SampleKeys(t, tier.CI, 12, allJobs(t)) {
 		t.Run(name, func(t *testing.T) {
-			once := resolved(t, root, text, newest)
-			want, file := hashed(t, once), string(resolve.File(once.Spec))
+			once := resolved(t, root, text)
+			want, file := hashed(t, once), string(once.Spec.File())
 			check := func(what, text string, flags ...string) *prepare.Job {
 				t.Helper()
 				j := resolved(t, root, text, flags...)
@@ -141,60 +137,58 @@ func TestEqualSettingsGiveOneHash(t *testing.T) {
 				return j
 			}
 
-			if again := check("the resolved job", file).Spec; string(resolve.File(again)) != file || defaults.Of(again).Notes != nil {
-				t.Errorf("%s\nbecomes\n%s\nwith the notes %q", file, resolve.File(again), defaults.Of(again).Notes)
+			if again := check("the resolved job", file).Spec; string(again.File()) != file || defaults.Of(again).Notes != nil {
+				t.Errorf("%s\nbecomes\n%s\nwith the notes %q", file, again.File(), defaults.Of(again).Notes)
 			}
-			check("as release 0.8 reads it", string(defaults.Mark{Version: defaults.Release08, Resolved: true}.AddTo(once.Spec.Canonical())))
+			check("the text of a request", string(once.Spec.Text()))
 
 			restated := unstatedDefaults(once.Spec)
 			random := rand.New(rand.NewPCG(1, uint64(len(text))))
 			random.Shuffle(len(restated), reflect.Swapper(restated))
-			for _, spec := range []*job.Spec{decode(t, text, newest), decode(t, file, restated...)} {
-				other, flags := scrambled(random, spec)
-				check("another spelling", other, flags...)
+			other, flags := scrambled(random, decode(t, text))
+			check("another spelling", other, flags...)
+			other, flags = scrambled(random, decode(t, file))
+			for _, flag := range flags {
+				other += strings.Replace(flag, "=", ": ", 1) + "\n"
 			}
+			check("another spelling of the resolved job", fmt.Sprintf("resolved: true\nversion: %q\n%s", buildinfo.Number, other))
+			check("the resolved job with restated defaults", file, restated...)
 
 			// These sections replace their default as a whole, which TestRestatingASettingChangesNothingInSilence covers.
 			whole := regexp.MustCompile(`^(data\.(test|validation)|early_stop|schedule|checkpoint|loss\.(quantile|multinomial))\b`)
 			if once.Spec.Scale != nil {
 				whole = regexp.MustCompile(whole.String() + "|^optimizer")
 			}
-			check("restated defaults", text, append(slices.DeleteFunc(restated, whole.MatchString), newest)...)
+			check("restated defaults", text, slices.DeleteFunc(restated, whole.MatchString)...)
 		})
 	}
 }
 
-// The normal form must change the text of a job, and nothing that it computes.
-func TestNormalFormKeepsTheMeaning(t *testing.T) {
+// The normal form drops a field that has the default of the schema. It must not do so if a stage would then choose another
+// value, as the stages of a coordinator of release 0.12 would. They leave the last three fields alone.
+func TestNormalFormKeepsDeclinedDefaults(t *testing.T) {
 	t.Parallel()
 	root, jobs := newRoot(t), allJobs(t)
-	for name, c := range map[string]struct{ job, fields string }{
-		"not calibrated":   {"texts", "calibrate: false\nschedule: constant\ngroups: []\noptimizer: {adamw: {clip_norm: 0}}\nlanes: 8\n"},
-		"not mixed":        {"wide", "precision: float32\n"},
-		"first edition":    {"wide", "precision: mixed\nedition: 9\n"},
-		"shuffled":         {"encoder", "shuffle: global\n"},
-		"usual rate":       {"muon", "optimizer.muon.lr: 0.004\n"},
-		"not as its start": {"restarted", "data.unknown: error\n"},
+	for _, c := range []struct {
+		job, override string
+		kept          bool
+	}{
+		{"texts", "schedule=constant", true},
+		{"texts", "groups=[]", true},
+		{"texts", "optimizer.adamw.clip_norm=0", true},
+		{"wide", "precision=float32", true},
+		{"encoder", "shuffle=global", true},
+		{"muon", "optimizer.muon.lr=0.004", true},
+		{"restarted", "data.unknown=error", true},
+		{"table", "data.splitter=2", true},
+		{"texts", "calibrate=false", false},
+		{"table", "shuffle=global", false},
+		{"table", "seed=0", false},
 	} {
-		jobs[name] = jobs[c.job] + c.fields
-	}
-
-	for name, text := range tier.SampleKeys(t, tier.CI, 12, jobs) {
-		t.Run(name, func(t *testing.T) {
-			old := resolved(t, root, text, "version=0.8")
-			// The defaults of later versions are meant to change the data and the model.
-			now := resolved(t, root, string(resolve.File(resolved(t, root, text, "version=0.11").Spec)))
-			if now.Spec.Has("shared_prefix") { // That default of version 0.11 is meant to change the computation.
-				now = resolved(t, root, string(resolve.File(now.Spec)), "shared_prefix=false")
-			}
-			meaning := func(j *prepare.Job) any {
-				s, _ := j.Spec.With(job.Setting{Path: "edition"}, job.Setting{Path: "data.tokenizers"})
-				return []any{string(resolve.Comparable(s).Canonical()), j.Spec.Edition, model.DigestOf(j.Train.Manifest), j.Plan.Table(), j.Spec.Net.MetricNames()}
-			}
-			if diff := cmp.Diff(meaning(old), meaning(now)); diff != "" {
-				t.Error(diff)
-			}
-		})
+		path, _, _ := strings.Cut(c.override, "=")
+		if spec := resolved(t, root, jobs[c.job], c.override).Spec; spec.Has(path) != c.kept {
+			t.Errorf("%s with %s becomes\n%s", c.job, c.override, spec.Canonical())
+		}
 	}
 }
 
@@ -204,42 +198,9 @@ func TestResolvedJobListsAPairOfTexts(t *testing.T) {
 	hubtest.Write(t, root, "two.csv", "a,b,y\n"+strings.Repeat("the cat,a dog,p\nthe dog,a cat,q\n", 20))
 	for _, pair := range [][]any{{"a", "b"}, {"b", "a"}} {
 		text := fmt.Sprintf("data: {train: two.csv, target: y, columns: {%s: text, %s: text, y: category}}\nmodel: bert\n", pair...)
-		file := resolve.File(resolved(t, root, text).Spec)
+		file := resolved(t, root, text).Spec.File()
 		if got := resolved(t, root, string(file)).Spec.Value("data.inputs.tokens"); !reflect.DeepEqual(got, pair) {
 			t.Errorf("want %v in\n%s", pair, file)
-		}
-	}
-}
-
-func TestPrecisionOfAResolvedJobDecidesItsEdition(t *testing.T) {
-	tier.From(t, tier.CI)
-	t.Parallel()
-	root := llamaRoot(t, 384, false)
-	for _, c := range [][2]string{{"precision=float32", "precision=mixed"}, {"precision=mixed", "precision=float32"}} {
-		file := resolve.File(resolved(t, root, tunedLlama, c[0]).Spec)
-		changed, direct := resolved(t, root, string(file), c[1]), resolved(t, root, tunedLlama, c[1])
-		if bytes.Contains(file, []byte("edition")) || digest(changed.Spec) != digest(direct.Spec) {
-			t.Errorf("%s\nwith %s becomes\n%s", file, c[1], changed.Spec.Canonical())
-		}
-	}
-
-	old := string(resolve.File(resolved(t, root, tunedLlama, "version=0.8", "precision=float32").Spec))
-	if j := resolved(t, root, old, "precision=mixed"); j.Spec.Edition != 9 || !strings.Contains(fmt.Sprint(j.Notes()), "outlier channels") {
-		t.Errorf("a resolved job of 0.8 has edition %d, and the notes %q", j.Spec.Edition, j.Notes())
-	}
-	if j := resolved(t, root, old, "precision=mixed", newest); !j.Plan.HasOutlierChannels() {
-		t.Error("the remedy gives no outlier channels")
-	}
-}
-
-func TestCompleteJobsKeepTheirText(t *testing.T) {
-	t.Parallel()
-	root, text := newRoot(t), allJobs(t)["examples/housing"]
-	for _, flags := range [][]string{{"seed=0", "drop_last=false"}, {"edition=10"}} {
-		want := decode(t, text, flags...)
-		file := resolve.File(resolved(t, root, text, flags...).Spec)
-		if got := resolved(t, root, string(file)).Spec; digest(got) != digest(want) {
-			t.Errorf("%s\nbecomes\n%s", want.Canonical(), got.Canonical())
 		}
 	}
 }
@@ -248,7 +209,7 @@ func TestFirstEditionKeepsItsRules(t *testing.T) {
 	root := t.TempDir()
 	hubtest.Write(t, root, "t.jsonl", strings.Repeat(`{"a": 1, "b": 2, "y": 1.5}`+"\n"+`{"a": 2, "y": 2.5}`+"\n", 30))
 	for set, want := range map[string]int{"seed=0": 6, "edition=9": 5} {
-		file := resolve.File(resolved(t, root, "data: {train: t.jsonl, target: y}", set).Spec)
+		file := resolved(t, root, "data: {train: t.jsonl, target: y}", set).Spec.File()
 		if got := resolved(t, root, string(file)).Spec.Data.Rules(); got != want {
 			t.Errorf("with %s, the resolved job has rules %d:\n%s", set, got, file)
 		}

@@ -49,7 +49,11 @@ func (r *resolver) pin(ctx context.Context) (spec *job.Spec, err error) {
 		}
 		p.Spec = spec
 	}
+	return p.pinAll(ctx)
+}
 
+func (p *pinner) pinAll(ctx context.Context) (*job.Spec, error) {
+	spec := p.Spec
 	for _, entry := range spec.Pretrained {
 		if err := p.pin(ctx, entry); err != nil {
 			if !errors.As(err, new(nn.Error)) {

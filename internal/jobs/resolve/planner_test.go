@@ -15,7 +15,11 @@ import (
 // fitted describes a job of its user's own layers, without held-out records, as package resolve_test does.
 func fitted(j *prepare.Job) *resolve.Fitted {
 	fit := func(spec *job.Spec, data dataset.Manifests) (*resolve.Fitted, error) {
-		other, err := prepare.FitOutline(spec, j.Root, data)
+		resolved, err := spec.Resolved()
+		if err != nil {
+			return nil, err
+		}
+		other, err := prepare.FitOutline(resolved, j.Root, data)
 		if err != nil {
 			return nil, err
 		}

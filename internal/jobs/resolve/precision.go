@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -39,21 +40,20 @@ func leavesPrecisionOpen(spec *job.Spec) bool {
 	// A job with starting weights continues a trained model or a PyTorch module, so its precision is left alone.
 	case spec.Has("precision"), spec.Start.Weights != "":
 		return false
+	// The first edition lacks the outlier channels that the default relies on.
+	case spec.Has("edition") && !edition.OutlierChannels.In(spec.Edition):
+		return false
 	case len(spec.Pretrained) > 0:
-		return !defaults.Of(spec).EndsDefaults()
-	case spec.NeedsPlan() && len(spec.Scale.Adjust) > 0:
 		return true
 	}
 	// Searching the text rules out most jobs before their data are read. suitsMixed examines the actual layers.
-	return mixesOwnLayers(spec) && !defaults.Of(spec).EndsDefaults() && (bytes.Contains(spec.Canonical(), []byte("attention")) || mayConvolve(spec))
+	return bytes.Contains(spec.Canonical(), []byte("attention")) || mayConvolve(spec)
 }
-
-func mixesOwnLayers(spec *job.Spec) bool { return markOf(spec).Version.Table().MixesOwnLayers }
 
 // precision chooses int8 products for training a network of wide convolutions. It does so for a wide transformer too, unless
 // they would distort the gradient of its pretrained weights, or its features if it is frozen.
 func (r *resolver) precision(ctx context.Context) (*job.Spec, error) {
-	if !leavesPrecisionOpen(r.spec) || !r.defaults().Mixed {
+	if !leavesPrecisionOpen(r.spec) {
 		return r.spec, nil
 	}
 	j, err := r.fitted()
@@ -61,21 +61,21 @@ func (r *resolver) precision(ctx context.Context) (*job.Spec, error) {
 		return nil, err
 	}
 
-	if r.defaults().MixesConvolutions && j.suitsMixedConvolutions() {
+	if j.suitsMixedConvolutions() {
 		d := r.draft()
 		d.Set("precision", "mixed")
 		return d.Apply()
 	}
 
 	precision, probed, limit := "mixed", "a test gradient", maxGradientError
-	if r.defaults().QuantizesFrozen && j.suitsInt8Training() {
+	if j.suitsInt8Training() {
 		precision, probed, limit = "int8_training", "test features", maxFeatureError
 	} else if !j.suitsMixed() {
 		return r.spec, nil
 	}
 
 	d := r.draft()
-	if len(d.Pretrained) > 0 && !limitsMixed(r.spec) {
+	if len(d.Pretrained) > 0 {
 		measured, err := r.int8Error(ctx, j)
 		if err != nil {
 			return nil, err
@@ -101,7 +101,7 @@ func percentOff(fraction float64) string {
 // suitsMixed reports whether the job can gain from mixed precision, which is the case if it trains the dense layers of
 // a wide transformer, or LoRA adapters for them.
 func (j *Fitted) suitsMixed() bool {
-	if width, _ := j.attention(); width < minMixedWidth || hasMode(j.Spec, pretrained.Frozen) {
+	if width := j.attentionWidth(); width < minMixedWidth || hasMode(j.Spec, pretrained.Frozen) {
 		return false
 	}
 
@@ -111,10 +111,8 @@ func (j *Fitted) suitsMixed() bool {
 	switch {
 	case err != nil: // Another setting of the job does not allow mixed precision.
 		return false
-	case limitsMixed(j.Spec):
-		return j.withinLimitsOf07(mixed)
 	// The job's own frozen layers would predict in int8, and so differ from its exports.
-	case len(j.Spec.Pretrained) == 0 && mixesOwnLayers(j.Spec) && mixed.Plan.Int8Weights() > 0:
+	case len(j.Spec.Pretrained) == 0 && mixed.Plan.Int8Weights() > 0:
 		return false
 	}
 	return !j.convolutional() && (mixed.Plan.MixedWeights() > 0 || hasMode(j.Spec, pretrained.LoRA))
@@ -124,10 +122,10 @@ func (j *Fitted) suitsMixed() bool {
 func (j *Fitted) suitsInt8Training() bool {
 	models := j.Spec.Pretrained
 	trained := func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen }
-	if len(models) == 0 || slices.ContainsFunc(models, trained) || limitsMixed(j.Spec) {
+	if len(models) == 0 || slices.ContainsFunc(models, trained) {
 		return false
 	}
-	width, _ := j.attention()
+	width := j.attentionWidth()
 	return width >= minMixedWidth && !j.convolutional() && j.Plan.Parameters()-j.Plan.Trained() <= maxQuantizedFrozen && j.hasFrozenMatrices()
 }
 
@@ -147,18 +145,14 @@ func (j *Fitted) convolutional() bool {
 	return len(slices.DeleteFunc(j.Plan.Table(), func(layer nn.Row) bool { return layer.Kind != "conv2d" })) > 1
 }
 
-// attention returns the width of the narrowest attention layer and the mean number of tokens in a record. The width is
-// 0 if the network has no attention layer.
-func (j *Fitted) attention() (width int, tokens float64) {
+// attentionWidth returns the width of the narrowest attention layer, or 0 if the network has none.
+func (j *Fitted) attentionWidth() (width int) {
 	for _, layer := range j.Plan.Table() {
 		if slices.Contains([]string{"attention", "dot_product_attention"}, layer.Kind) && len(layer.Output) == 2 && (width == 0 || layer.Output[1] < width) {
-			tokens, width = float64(layer.Output[0]), layer.Output[1]
+			width = layer.Output[1]
 		}
 	}
-	for _, mean := range j.MeanLengths {
-		tokens = min(tokens, mean)
-	}
-	return width, tokens
+	return width
 }
 
 // RefusedMixed reports whether the job was given float32 as its default precision because int8 products would

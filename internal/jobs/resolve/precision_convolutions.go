@@ -35,7 +35,7 @@ func (j *Fitted) suitsMixedConvolutions() bool {
 	if !normalized || !j.convolutional() || !AllowsTaps(j.Spec) || hasMode(j.Spec, pretrained.Frozen) {
 		return false
 	}
-	if width, _ := j.attention(); width > 0 { // A transformer beside the convolutions would need the probe.
+	if j.attentionWidth() > 0 { // A transformer beside the convolutions would need the probe.
 		return false
 	}
 
@@ -65,11 +65,8 @@ func (j *Fitted) hasTaps() bool {
 // AllowsTaps reports whether the job would compute its convolutions tap by tap (see nn.Spec.Int8Taps), if it asked for
 // int8 products.
 func AllowsTaps(spec *job.Spec) bool {
-	if spec.Has("edition") {
-		return edition.Int8Taps.In(spec.Edition)
-	}
-	record := defaults.Of(spec)
-	return !record.EndsDefaults() && edition.Int8Taps.In(record.Version.Table().Edition)
+	isDecided := spec.Has("edition") || defaults.Of(spec).Resolved
+	return !isDecided || edition.Int8Taps.In(spec.Edition)
 }
 
 // mayConvolve rules out most jobs that have no conv2d layer, without building their network.

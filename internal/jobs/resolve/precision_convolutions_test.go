@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/testing/randommodel"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -62,19 +61,15 @@ global_batch: 8
 		{"named, on images where Winograd is faster", tuned, "model.mode=full data.size=64 precision=mixed", "mixed", true},
 		{"named int8", tuned, "precision=int8", "int8", true},
 		{"named float32", tuned, "model.mode=full precision=float32", "float32", false},
-		{"in 0.11", tuned, "model.mode=full version=0.11", "float32", false},
-		{"named in 0.11", tuned, "model.mode=full version=0.11 precision=mixed", "mixed", false},
 		{"in an older edition", tuned, "model.mode=full edition=10", "float32", false},
-		{"own layers", own, "version=0.12", "mixed", true},
-		{"own layers without a version", own, "", "float32", false},
-		{"own layers without a version, named", own, "precision=mixed", "mixed", false},
-		{"own layers, narrow", own, "version=0.12 model[1].conv2d.filters=48", "float32", false},
+		{"own layers", own, "", "mixed", true},
+		{"own layers, narrow", own, "model[1].conv2d.filters=48", "float32", false},
 		{"own layers with attention", strings.Replace(own, "global_avg_pool", "{reshape: [128, 36]}, {attention: {heads: 1}}, flatten", 1),
-			"version=0.12", "float32", false},
-		{"own layers without batch_norm", own, "version=0.12 model[3]=relu", "float32", false},
+			"", "float32", false},
+		{"own layers without batch_norm", own, "model[3]=relu", "float32", false},
 		{"own layers that suit only patches", strings.NewReplacer("filters: 128", "filters: 144", "{conv2d: 128}", "{conv2d: {filters: 144, lr_factor: 0}}").Replace(own),
-			"version=0.12 precision=int8", "int8", false},
-		{"own layers, partly frozen", own, "version=0.12 model[1].conv2d.lr_factor=0", "float32", false},
+			"precision=int8", "int8", false},
+		{"own layers, partly frozen", own, "model[1].conv2d.lr_factor=0", "float32", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			j := resolveScaled(t, root, decode(t, c.text, strings.Fields(c.sets)...))
@@ -85,7 +80,7 @@ global_batch: 8
 				t.Errorf("the job has edition %d; want convolutions by taps: %t", j.Spec.Edition, c.taps)
 			}
 
-			stored, err := job.Decode("stored.yaml", resolve.Text(j.Spec), nil)
+			stored, err := job.Decode("stored.yaml", j.Spec.Text(), nil)
 			noError(t, err)
 			if again := resolveScaled(t, root, stored).Spec.Canonical(); !bytes.Equal(again, j.Spec.Canonical()) {
 				t.Errorf("the stored job\n%s\nbecomes\n%s", j.Spec.Canonical(), again)

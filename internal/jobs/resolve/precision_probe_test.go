@@ -12,7 +12,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -76,5 +75,5 @@ func TestWeightsAreProbedOnce(t *testing.T) {
 	}
 
 	reader.Decoding.Cache = ""
-	check("resolved", string(resolve.Text(refused.Spec)), false, false)
+	check("resolved", string(refused.Spec.Text()), false, false)
 }

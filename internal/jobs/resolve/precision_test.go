@@ -37,7 +37,6 @@ func llamaRoot(t *testing.T, width int, qwen2 bool) string {
 
 func TestDefaultPrecision(t *testing.T) {
 	tier.From(t, tier.CI)
-	const of07 = "# lockstep: defaults 2\n"
 	const convolutions = "{reshape: [256, 16, 24]}, {conv2d: {filters: 256, kernel: 1}}, {conv2d: {filters: 256, kernel: 1}}, {reshape: [256, 384]}"
 	wide, narrow := llamaRoot(t, 384, false), llamaRoot(t, 192, false)
 	qwen := llamaRoot(t, 384, true)
@@ -53,28 +52,20 @@ func TestDefaultPrecision(t *testing.T) {
 		{"a lane for each record", wide, classifier, "model.mode=full global_batch=32 lanes=32", true},
 		{"too few rows for any layer", wide, tunedLlama, "model.mode=full data.length=8 global_batch=8", false},
 		{"classifier", wide, classifier, "", true},
-		{"frozen in 0.11", wide, classifier, "model.mode=frozen version=0.11", false},
 		{"narrow", narrow, tunedLlama, "", false},
 		{"another family", qwen, tunedLlama, "", true},
 		{"named", wide, tunedLlama, "precision=float32", false},
 		{"named int8", wide, tunedLlama, "precision=int8", false},
-		{"own layers without a version", wide, ownGPT, "", false},
-		{"own layers", wide, ownGPT, "version=0.12", true},
-		{"own layers in 0.11", wide, ownGPT, "version=0.11", false},
-		{"own layers, narrow", wide, ownGPT, "version=0.12 model[0].embedding=256", false},
-		{"own layers, named", wide, ownGPT, "version=0.12 precision=float32", false},
-		{"own layers, partly frozen", wide, ownGPT + "groups: [{match: '2.*', lr_factor: 0}]\n", "version=0.12", false},
+		{"own layers", wide, ownGPT, "", true},
+		{"own layers, narrow", wide, ownGPT, "model[0].embedding=256", false},
+		{"own layers, named", wide, ownGPT, "precision=float32", false},
+		{"own layers, partly frozen", wide, ownGPT + "groups: [{match: '2.*', lr_factor: 0}]\n", "", false},
 		{"planned", wide, ownGPT, "scale.machines=2", true},
-		{"planned before", wide, ownGPT, "scale.machines=2 scale.planned=2", false},
+		{"planned before", wide, ownGPT, "scale.machines=2 scale.planned=2 resolved=true", false},
 		{"planned without attention", wide, ownGPT, "scale.machines=2 model[1]=relu", false},
 		{"mostly attention", wide, ownGPT, "scale.machines=1 data.length=4096 model[2]=relu model[3]=relu", true},
 		{"convolutions", wide, strings.Replace(ownGPT, "{dense: 1536}", convolutions, 1), "scale.machines=2", false},
 		{"another family in edition 9", qwen, tunedLlama, "edition=9", false},
-		{"0.7: full", wide, tunedLlama + of07, "model.mode=full", true},
-		{"0.7: partly frozen", wide, tunedLlama + "groups: [{match: '.*mlp.*', lr_factor: 0}]\n" + of07, "model.mode=full", false},
-		{"0.7: few tokens", wide, tunedLlama + of07, "model.mode=full data.length=32", false},
-		{"0.7: another family", qwen, tunedLlama + of07, "", false},
-		{"0.7: mostly attention", wide, ownGPT + of07, "scale.machines=1 data.length=4096 model[2]=relu model[3]=relu", false},
 	} {
 		j := resolveScaled(t, c.root, decode(t, c.text, strings.Fields(c.sets)...))
 		said := slices.ContainsFunc(j.Notes(), func(note string) bool { return strings.Contains(note, "--set precision=float32") })
@@ -85,7 +76,7 @@ func TestDefaultPrecision(t *testing.T) {
 			continue
 		}
 		for _, sets := range [][]string{nil, {"precision=null"}} { // as this release stores it, and as 0.6 did
-			stored, err := job.Decode("stored.yaml", j.Spec.Canonical(), sets)
+			stored, err := job.Decode("stored.yaml", j.Spec.Text(), sets)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -112,7 +103,7 @@ func TestFrozenTransformersTrainInInt8(t *testing.T) {
 			t.Errorf("%s: the precision is %v, want %s; notes %q", c.name, got, c.want, j.Notes())
 		}
 
-		stored, err := job.Decode("stored.yaml", resolve.Text(j.Spec), nil)
+		stored, err := job.Decode("stored.yaml", j.Spec.Text(), nil)
 		noError(t, err)
 		if again := resolveScaled(t, c.root, stored).Spec.Canonical(); !bytes.Equal(again, j.Spec.Canonical()) {
 			t.Errorf("%s: the stored job\n%s\nbecomes\n%s", c.name, j.Spec.Canonical(), again)
@@ -122,7 +113,7 @@ func TestFrozenTransformersTrainInInt8(t *testing.T) {
 
 // The jobs of PyTorch modules have start weights too.
 func TestContinuedJobsKeepTheirPrecision(t *testing.T) {
-	for _, text := range []string{ownJobs()["lora"], ownJobs()["muon"] + "scale: {machines: 2, adjust: [lr]}\n"} {
+	for _, text := range []string{ownJobs()["lora"], ownGPT} {
 		if !resolve.LeavesPrecisionOpen(decode(t, text)) || resolve.LeavesPrecisionOpen(decode(t, text, "start.weights=old.safetensors")) {
 			t.Errorf("the precision must be open only without start weights:\n%s", text)
 		}

@@ -18,10 +18,7 @@ import (
 // The records of a language model often begin with the same prompt, which a step can compute once instead of once per
 // record (see nn.Spec.Prefix). That changes the rounding of the gradient, so it is decided only once for a job.
 //
-// A resolved job that shares a prefix lists its tokens. Any other resolved job lacks the field altogether, so that it
-// has the text, the edition and the hash that release 0.10 gives it. Its mark (see defaults.Mark) says that it is
-// resolved, which keeps it from getting a prefix later. A file for users has no such mark, so jobtext.File writes
-// "shared_prefix: false" there instead.
+// A resolved job that shares a prefix lists its tokens. Any other resolved job lacks the field altogether.
 
 // prefixField is the job field that holds the shared prefix.
 const prefixField = "shared_prefix"
@@ -41,9 +38,8 @@ func asksForPrefix(spec *job.Spec) bool {
 
 // leavesPrefixOpen reports whether the job may get a shared prefix by default.
 func leavesPrefixOpen(spec *job.Spec) bool {
-	record := defaults.Of(spec)
 	planned := spec.Scale != nil && !spec.NeedsPlan() // A prefix could make the plan slower.
-	return record.Version.Table().SharesPrefix && !record.Resolved && !spec.Has(prefixField) && !planned
+	return !defaults.Of(spec).Resolved && !spec.Has(prefixField) && !planned
 }
 
 // sharedPrefix writes the prompt with which the training records begin into the job, if the network can share it. Unless

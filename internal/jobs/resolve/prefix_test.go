@@ -53,7 +53,6 @@ func TestAJobSharesItsPromptIfThatSavesTime(t *testing.T) {
 		"precision=mixed":    1,
 		"shared_prefix=true": 1,
 		"shared_prefix=true data.train=short.jsonl": 1,
-		"shared_prefix=true version=0.10":           1,
 		"data.train=most.jsonl":                     0.75,
 		"data.train=short.jsonl":                    0, // It would save too little.
 		"data.train=documents.jsonl":                0, // Every token has a loss.
@@ -61,7 +60,6 @@ func TestAJobSharesItsPromptIfThatSavesTime(t *testing.T) {
 		"model.lora_dropout=0.1":                    0,
 		"local_steps=4":                             0,
 		"shared_prefix=false":                       0,
-		"version=0.10":                              0,
 		"edition=9":                                 0,
 	} {
 		j := resolved(t, root, promptJob, strings.Fields(sets)...)
@@ -79,7 +77,7 @@ func TestAJobSharesItsPromptIfThatSavesTime(t *testing.T) {
 			t.Errorf("%s: the note is %q", sets, note)
 		}
 
-		for _, stored := range [][]byte{resolve.File(spec), resolve.Text(spec), spec.Canonical()} {
+		for _, stored := range [][]byte{spec.File(), spec.Text()} {
 			if again := resolved(t, root, string(stored)).Spec.Canonical(); !bytes.Equal(again, spec.Canonical()) {
 				t.Errorf("%s: the stored job\n%s\nbecomes\n%s", sets, stored, again)
 			}
@@ -92,24 +90,23 @@ func TestAResolvedJobNeverGainsAPrefix(t *testing.T) {
 	t.Parallel()
 	root := promptRoot(t)
 	spec := resolved(t, root, promptJob, "data.train=short.jsonl").Spec
-	for _, stored := range [][]byte{resolve.File(spec), resolve.Text(spec), spec.Canonical()} {
+	for _, stored := range [][]byte{spec.File(), spec.Text()} {
 		if again := resolved(t, root, string(stored), "data.train=long.jsonl").Spec; again.Has("shared_prefix") {
 			t.Errorf("the stored job\n%s\nbecomes\n%s", stored, again.Canonical())
 		}
 	}
 }
 
-func TestDecliningThePrefixGivesTheJobOfTheLastRelease(t *testing.T) {
+func TestDecliningThePrefixLeavesNoTrace(t *testing.T) {
 	t.Parallel()
 	root := promptRoot(t)
-	for _, sets := range []string{"", "precision=mixed", "precision=mixed edition=9", "precision=mixed version=0.7"} {
+	for _, sets := range []string{"", "precision=mixed", "precision=mixed edition=9"} {
 		with := func(text, set string) *prepare.Job {
 			return resolved(t, root, text, append([]string{set}, strings.Fields(sets)...)...)
 		}
-		old := with(promptJob, "version=0.10").Spec
-		for _, text := range []string{promptJob, string(resolve.File(with(promptJob, "shared_prefix=null").Spec))} {
-			if got := with(text, "shared_prefix=false").Spec; !bytes.Equal(got.Canonical(), old.Canonical()) || got.Edition != old.Edition {
-				t.Errorf("%s: got\n%s\nwant\n%s", sets, got.Canonical(), old.Canonical())
+		for _, text := range []string{promptJob, string(with(promptJob, "shared_prefix=null").Spec.File())} {
+			if got := with(text, "shared_prefix=false").Spec; got.Has("shared_prefix") || got.Net.Prefix != nil {
+				t.Errorf("%s: got\n%s", sets, got.Canonical())
 			}
 		}
 	}
@@ -118,7 +115,7 @@ func TestDecliningThePrefixGivesTheJobOfTheLastRelease(t *testing.T) {
 func TestWarningsAboutThePrefix(t *testing.T) {
 	t.Parallel()
 	root := promptRoot(t)
-	stored := string(resolve.File(resolved(t, root, promptJob).Spec))
+	stored := string(resolved(t, root, promptJob).Spec.File())
 	for _, c := range []struct {
 		job, sets, want string
 		note            bool
@@ -175,7 +172,7 @@ func TestTheSettingsShowThatAPrefixWasRefused(t *testing.T) {
 func TestARefusedPrefixDoesNotAffectTheEstimates(t *testing.T) {
 	t.Parallel()
 	root := promptRoot(t)
-	stored := string(resolve.File(resolved(t, root, promptJob, "data.train=most.jsonl").Spec))
+	stored := string(resolved(t, root, promptJob, "data.train=most.jsonl").Spec.File())
 	const dropout = "model[0].pretrained.lora_dropout=0.1"
 	if got, want := resolved(t, root, stored, dropout).Cost(), resolved(t, root, stored, dropout, "shared_prefix=false").Cost(); !reflect.DeepEqual(got, want) {
 		t.Errorf("the cost is %+v, want %+v", got, want)
@@ -226,14 +223,14 @@ func TestAPlanSharesAPrefixOnlyIfThatIsFaster(t *testing.T) {
 	} {
 		const planned = promptJob + "scale: {machines: 8, cores: 1, network: 100Gbit, latency: 0s}\nepochs: 50\n"
 		j := resolved(t, root, planned, strings.Fields(sets)...)
-		old := resolved(t, root, planned, append(strings.Fields(sets), "version=0.10")...)
+		old := resolved(t, root, planned, append(strings.Fields(sets), "shared_prefix=false")...)
 		if shares := j.Spec.Net.Prefix != nil; shares != want || seconds(j) > seconds(old) {
-			t.Errorf("%s: an estimated %.2f s, and %.2f s in version 0.10, for\n%s", sets, seconds(j), seconds(old), j.Spec.Canonical())
+			t.Errorf("%s: an estimated %.2f s, and %.2f s without a prefix, for\n%s", sets, seconds(j), seconds(old), j.Spec.Canonical())
 		}
 		if note := j.ScaleNote(); strings.Contains(note, "shared_prefix false (the plan is faster without it") == want {
 			t.Errorf("%s: the note is %q", sets, note)
 		}
-		if again := resolved(t, root, string(resolve.File(j.Spec))).Spec; !bytes.Equal(again.Canonical(), j.Spec.Canonical()) {
+		if again := resolved(t, root, string(j.Spec.File())).Spec; !bytes.Equal(again.Canonical(), j.Spec.Canonical()) {
 			t.Errorf("%s: the stored job\n%s\nbecomes\n%s", sets, j.Spec.Canonical(), again.Canonical())
 		}
 	}

@@ -24,19 +24,13 @@ func TestOrderOfAContinuedJob(t *testing.T) {
 		}
 	}
 
-	for _, c := range []struct {
-		version, field string // the new job's version, and a field of the job that trained the start model
-		want           bool
-	}{
-		{"0.9", "", false}, {"0.9", "draws: 2", false}, {"0.9", "preshuffle: true", true},
-		{"0.12", "", true}, {"0.12", "draws: 2", false}, {"0.12", "preshuffle: true", true},
-	} {
-		field, want := c.field, c.want
+	// The keys are fields of the job that trained the start model.
+	for field, want := range map[string]bool{"": true, "draws: 2": false, "preshuffle: true": true} {
 		var file bytes.Buffer
 		root, provenance := t.TempDir(), fmt.Sprintf(`{"job": %q}`, text+field)
 		must(safetensors.Write(&file, nil, map[string]string{shard.MetaInput: "null", shard.MetaFit: "{}", startmodel.MetaProvenance: provenance}))
 		must(os.WriteFile(filepath.Join(root, "a.safetensors"), file.Bytes(), 0o600))
-		spec, err := job.Decode("job.yaml", []byte(text), []string{"version=" + c.version, "start.weights=a.safetensors"})
+		spec, err := job.Decode("job.yaml", []byte(text), []string{"start.weights=a.safetensors"})
 		must(err)
 
 		mixed := Data(spec, root).Preshuffle == dataset.PreshuffleLarge
@@ -45,7 +39,7 @@ func TestOrderOfAContinuedJob(t *testing.T) {
 		spec, err = r.preshuffle(t.Context())
 		must(err)
 		if mixed != want || spec.Has("preshuffle") != want {
-			t.Errorf("version %s after a model with %q: preshuffled %v, as\n%s", c.version, field, mixed, spec.Canonical())
+			t.Errorf("after a model with %q: preshuffled %v, as\n%s", field, mixed, spec.Canonical())
 		}
 	}
 }

@@ -10,9 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
-	"github.com/lockstep-ml/lockstep/internal/history/provenance"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -42,21 +40,20 @@ func TestOnlyNewJobsBeyondAWindowArePreshuffled(t *testing.T) {
 		edition             int
 		preshuffled, warned bool
 	}{
-		{"", 9, false, true},
-		{"lanes=2", 9, false, false},
-		{"preshuffle=true", 11, true, false},
-		{"version=0.8", 9, false, true},
-		{"version=0.9", 11, true, false},
-		{"version=0.9 shuffle=lane", 11, true, false},
-		{"version=0.9 edition=10", 11, true, false},
-		{"version=0.9 edition=9", 9, false, true},
-		{"version=0.9 edition=11 preshuffle=true", 11, true, false},
-		{"version=0.9 preshuffle=false", 11, false, true},
-		{"version=0.9 shuffle=none", 9, false, false},
-		{"version=0.9 shuffle=none preshuffle=true", 11, false, false},
-		{"version=0.9 draws=2", 9, false, false},
-		{"version=0.9 data.train.take=200000", 9, false, false},
-		{"version=0.9 data.train.take=200000 preshuffle=false", 9, false, false},
+		{"resolved=true", 9, false, true},
+		{"resolved=true lanes=2", 9, false, false},
+		{"resolved=true preshuffle=true", 11, true, false},
+		{"", 11, true, false},
+		{"shuffle=lane", 11, true, false},
+		{"edition=10", 11, true, false},
+		{"edition=9", 9, false, true},
+		{"edition=11 preshuffle=true", 11, true, false},
+		{"preshuffle=false", 9, false, true},
+		{"shuffle=none", 9, false, false},
+		{"shuffle=none preshuffle=true", 11, false, false},
+		{"draws=2", 9, false, false},
+		{"data.train.take=200000", 9, false, false},
+		{"data.train.take=200000 preshuffle=false", 9, false, false},
 	} {
 		j := read(text, c.sets)
 		warned := slices.ContainsFunc(j.Warnings(), func(w dataset.Warning) bool { return w.Field == "preshuffle" })
@@ -67,8 +64,7 @@ func TestOnlyNewJobsBeyondAWindowArePreshuffled(t *testing.T) {
 			t.Errorf("%s: the remedy lacks the edition: %s", c.sets, notes)
 		}
 
-		verified := provenance.MarkResolved(string(j.Spec.Canonical()), j.Spec.Edition)
-		for _, stored := range []string{verified, string(resolve.Text(j.Spec)), string(resolve.File(j.Spec))} {
+		for _, stored := range []string{string(j.Spec.Text()), string(j.Spec.File())} {
 			if again := read(stored, ""); !maps.Equal(hashed(t, again), hashed(t, j)) {
 				t.Errorf("%s: the stored job\n%s\nbecomes\n%s", c.sets, stored, again.Spec.Canonical())
 			}

@@ -1,6 +1,7 @@
 package resolve_test
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"regexp"
@@ -87,24 +88,20 @@ func names(note, path string) bool {
 	return strings.Contains(effect, path[strings.LastIndex(path, ".")+1:]) || strings.HasPrefix(path, "schedule.") && strings.Contains(effect, "schedule")
 }
 
-// A job is resolved again from its run, which has the mark, and from its model, which has not. A cluster gets it half resolved.
+// A resolved job is read again from a request and from a file. A cluster may also get a job half resolved.
 func TestResolvingTwiceChangesNothing(t *testing.T) {
 	t.Parallel()
 	root, jobs := newRoot(t), allJobs(t)
-	for _, c := range tier.Sample(t, tier.CI, 25, recordedCases(t, defaults.Release07)) {
+	for _, c := range tier.Sample(t, tier.CI, 25, variants(t)) {
 		t.Run(c.name, func(t *testing.T) {
-			// A continued job is refused if another test fraction would draw rows that its model was trained on.
-			if slices.Contains([]string{"continued", "restarted", "retuned"}, c.job) && slices.Contains(c.overrides, "data.test.fraction=0.3") {
-				c.overrides = append(c.overrides, "data.appended_at=0")
-			}
 			once := resolved(t, root, jobs[c.job], c.overrides...).Spec
 			half, _, err := resolve.Complete(t.Context(), decode(t, jobs[c.job], c.overrides...), root)
 			noError(t, err)
 			half, err = resolve.Pin(t.Context(), half, root, resolve.Downloads{})
 			noError(t, err)
 
-			for _, text := range [][]byte{resolve.Text(once), once.Canonical(), resolve.Text(half)} {
-				if twice := resolved(t, root, string(text)).Spec; digest(twice) != digest(once) {
+			for _, text := range [][]byte{once.Text(), once.File(), half.Text()} {
+				if twice := resolved(t, root, string(text)).Spec; !bytes.Equal(twice.File(), once.File()) {
 					t.Errorf("%s\nbecomes\n%s", text, twice.Canonical())
 				}
 			}
@@ -191,26 +188,6 @@ func TestOrigins(t *testing.T) {
 		}) {
 			t.Errorf("want %+v in %v", c, all)
 		}
-	}
-}
-
-func TestDefaultsOfRelease06(t *testing.T) {
-	t.Parallel()
-	root := newRoot(t)
-	for _, name := range []string{"wide", "muon", "encoder"} {
-		trial := defaults.Mark{Version: defaults.Release06}.AddTo([]byte(ownJobs()[name]))
-		s := resolved(t, root, string(trial)).Spec
-		if s.Has("precision") || s.Has("calibrate") || s.Has("optimizer.muon") || s.Data.Rules() > 4 {
-			t.Errorf("%s has later defaults:\n%s", name, s.Canonical())
-		}
-	}
-}
-
-func TestUnknownDefaultsAreNamed(t *testing.T) {
-	t.Parallel()
-	notes := resolved(t, newRoot(t), ownJobs()["table"]+"# lockstep: defaults 99\n").Notes()
-	if !strings.Contains(fmt.Sprint(notes), "version 99 of the defaults, which needs a newer release") {
-		t.Errorf("the notes are %q", notes)
 	}
 }
 

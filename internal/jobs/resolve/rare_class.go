@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -15,10 +14,6 @@ import (
 // set. On its own, the metric takes the class that is rarer in the evaluated records. It would then silently switch to
 // the other class on a balanced test set, or on a file of suspected frauds.
 func (r *resolver) rareClass(context.Context) (*job.Spec, error) {
-	if defaults.Of(r.spec).Resolved {
-		return r.spec, nil
-	}
-
 	d := r.draft()
 	choose := func(path string, metrics []nn.Node, target string) {
 		const kind = "average_precision"

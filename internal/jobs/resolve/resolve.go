@@ -2,6 +2,7 @@ package resolve
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -24,15 +25,13 @@ type stage struct {
 	reason string
 }
 
-// stages returns all stages of resolving, in the order in which they run. Each stage appends its fields to the job's
-// text. Up to version 0.8 that text goes into the model file as it is, so reordering the stages would change model
-// hashes.
+// stages returns all stages of resolving, in the order in which they run.
 func stages() (completing, pinning, reading, splitting, training []stage) {
 	labels := stage{(*resolver).labels, defaults.Default, "the classes of the images need it"}
 	masks := stage{(*resolver).masks, defaults.Default, "these files are masks of the photos beside them"}
 	wholeImages := stage{(*resolver).wholeImages, defaults.Default, "the model should see the whole image"}
 	completing = []stage{
-		{(*resolver).dataRules, defaults.Default, "those of the job's version of the defaults"},
+		{(*resolver).dataRules, defaults.Default, "the oldest rules that read these data correctly"},
 		{(*resolver).adjustable, defaults.Default, "the job leaves them open"},
 		{(*resolver).splitByColumn, defaults.Default, "the usual size of this split"},
 		labels,
@@ -50,7 +49,8 @@ func stages() (completing, pinning, reading, splitting, training []stage) {
 	reading = []stage{
 		{(*resolver).claim, defaults.Default, "the data show the task"},
 		{(*resolver).splitter, defaults.StartModel, "the same data are split as they were"},
-		{(*resolver).dataRules, defaults.Default, "those of the job's version of the defaults"},
+		{(*resolver).dataRules, defaults.Default, "the oldest rules that read these data correctly"},
+		{(*resolver).namedLength, defaults.Default, "the conversations need it"},
 		{(*resolver).chats, defaults.Default, "the conversations need it"},
 		labels,
 		masks,
@@ -82,7 +82,6 @@ func stages() (completing, pinning, reading, splitting, training []stage) {
 		{(*resolver).sharedPrefix, defaults.Default, "the training records begin with these tokens, and computing them once saves time"},
 		{(*resolver).plan, defaults.Plan, "reaches the quality of the one-machine job soonest on the machines of scale"},
 		edition, // Check the version of the numerics again: a larger batch for the cluster may let more layers be quantized.
-		{(*resolver).unnameFirstEdition, defaults.Default, "a job without an edition has the first one"},
 	}
 	return completing, pinning, reading, splitting, training
 }
@@ -109,17 +108,9 @@ type resolver struct {
 }
 
 func newResolver(spec *job.Spec, root string) *resolver {
-	spec = withoutVersionField(spec)
 	record := defaults.Of(spec)
 	record.Settings = nil
-	stated := record.Version
-	record.Mark = markOf(spec)
-
-	d := &draft.Draft{Spec: draft.WithRecord(spec, record)}
-	if stated > record.Version {
-		d.Note(fmt.Sprintf("the job asks for version %d of the defaults, which needs a newer release of lockstep; it uses version %d instead", stated, record.Version))
-	}
-	return &resolver{spec: withOneLine(d.Spec), root: root}
+	return &resolver{spec: withOneLine(draft.WithRecord(spec, record)), root: root}
 }
 
 // run runs the given stages in order, and records which settings each has chosen.
@@ -153,11 +144,12 @@ func (r *resolver) runEarly(ctx context.Context, stages []stage) error {
 
 func (r *resolver) draft() *draft.Draft { return &draft.Draft{Spec: r.spec} }
 
-func (r *resolver) defaults() defaults.Table { return r.draft().Defaults() }
-
 // Complete turns a job with "model: auto" into an ordinary job with explicit layers. It also returns the inferred
 // column types if it has read a table, and otherwise nil.
 func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *profile.Table, error) {
+	if defaults.Of(spec).Resolved {
+		return spec, nil, RefuseAllMachines(spec)
+	}
 	ctx, end := parsecache.With(ctx)
 	defer end()
 
@@ -170,9 +162,12 @@ func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *pro
 }
 
 // Pin downloads the job's pretrained models. It returns the job with the settings that follow from those models, and
-// with the settings that it inherits from the model in start.weights.
+// with the settings that it inherits from the model in start.weights. A resolved job only gets its files.
 func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (*job.Spec, error) {
 	_, pinning, _, _, _ := stages()
+	if defaults.Of(spec).Resolved {
+		pinning = []stage{{run: (*resolver).fetchModels}}
+	}
 	r := newResolver(spec, root)
 	r.downloads = downloads
 	if err := r.runEarly(ctx, pinning); err != nil {
@@ -194,8 +189,9 @@ type Result struct {
 	PrefixNote string
 }
 
-// Job resolves a job: it fills in every setting that the job does not specify.
-func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (_ *Result, err error) {
+// Job resolves a job: it fills in every setting that the job does not specify. A job that is resolved already gets no
+// default, and is only checked against its data.
+func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (result *Result, err error) {
 	if err := RefuseAllMachines(spec); err != nil {
 		return nil, err
 	}
@@ -203,16 +199,29 @@ func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (_ *Result, 
 	ctx, end := parsecache.With(ctx)
 	defer end()
 
-	completing, pinning, reading, splitting, training := stages()
 	r := newResolver(spec, root)
 	r.fit = fit
-	if err := r.respell(); err != nil {
+	if defaults.Of(spec).Resolved {
+		result, err = r.load(ctx)
+	} else {
+		result, err = r.resolve(ctx)
+	}
+	return result, r.explainMissingInputs(err)
+}
+
+// Resolving is the progress report with which each resolution of a job begins.
+const Resolving = "choosing the job's settings"
+
+// resolve runs all stages.
+func (r *resolver) resolve(ctx context.Context) (*Result, error) {
+	progress.Report(ctx, Resolving, 0, 0)
+	completing, pinning, reading, splitting, training := stages()
+	if err := errors.Join(r.dropVersion(), r.respell()); err != nil {
 		return nil, err
 	}
 	r.given = r.spec
-	defer func() { err = r.explainMissingInputs(err) }()
 
-	if spec.Auto != nil {
+	if r.spec.Auto != nil {
 		progress.Report(ctx, "choosing a model for the training data", 0, 0)
 	}
 	if err := r.run(ctx, completing); err != nil {
@@ -231,6 +240,17 @@ func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (_ *Result, 
 		}
 		return r.finish(ctx, training)
 	})
+}
+
+// dropVersion removes the field "version", which selects nothing. If it names an older release, the user gets a note.
+func (r *resolver) dropVersion() (err error) {
+	d := r.draft()
+	if v := defaults.Of(r.spec).Version; v != 0 && v < defaults.Newest {
+		d.Note(fmt.Sprintf("the job names version %s, but gets today's defaults, those of %s; to get the old model again, train its resolved job, "+
+			"such as the job.yaml of its run; otherwise remove the version", v.Release(), defaults.Newest.Release()))
+	}
+	r.spec, err = without(d.Spec, "version")
+	return err
 }
 
 // finish reads the job's data, and fills in the settings that depend on those data. The job's pretrained models must
@@ -258,29 +278,40 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 		return nil, err
 	}
 
-	r.data, r.train = read.manifests, read.summary.Train
-	r.prefix = *finding.PrefixOf(read.summary.Train)
-	r.spec = recognizeByGroups(r.spec)
-
-	progress.Report(ctx, "fitting the model to the data", 0, 0)
-	if err := r.run(ctx, training); err != nil {
-		return nil, read.explainClasses(r.spec, err)
-	}
-	if err := checkDeferred(r.spec); err != nil {
+	if err := r.runOnData(ctx, read, training); err != nil {
 		return nil, err
 	}
-	if err := r.normalize(ctx, training, read.summary); err != nil {
-		return nil, read.explainClasses(r.spec, err)
+	if err := r.normalize(); err != nil {
+		return nil, err
 	}
 
-	// The mark now records that the job has no shared prefix, and workers of release 0.10 would reject the field.
+	record := defaults.Of(r.spec)
+	record.Mark = defaults.Mark{Version: defaults.Newest, Resolved: true}
+	r.spec = draft.WithRecord(r.spec, record)
+	return r.result(ctx, read)
+}
+
+// runOnData runs stages that need the job's data.
+func (r *resolver) runOnData(ctx context.Context, read reading, stages []stage) error {
+	r.data, r.train = read.manifests, read.summary.Train
+	r.prefix = *finding.PrefixOf(read.summary.Train)
+
+	progress.Report(ctx, "fitting the model to the data", 0, 0)
+	if err := r.run(ctx, stages); err != nil {
+		return read.explainClasses(r.spec, err)
+	}
+	return checkDeferred(r.spec)
+}
+
+// result builds the network of the resolved job, and collects the warnings about it.
+func (r *resolver) result(ctx context.Context, read reading) (_ *Result, err error) {
+	// Without tokens, the field is only a request, which must not get into the model's hash.
 	if r.spec.Net.Prefix == nil {
 		if r.spec, err = without(r.spec, prefixField); err != nil {
 			return nil, err
 		}
 	}
 	record := defaults.Of(r.spec)
-	record.Resolved = true
 	record.Settings = r.withRefusedPrefix(record.Settings)
 	r.spec = draft.WithRecord(r.spec, record)
 	j, err := r.fitted()

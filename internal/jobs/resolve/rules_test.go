@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -33,14 +32,13 @@ func TestOnlyJobsWhoseDataNeedThemGetRules6(t *testing.T) {
 		{"one file", auto, "data.train=2.jsonl", 5, 9},
 		{"named rules", auto, "data.rules=5", 5, 9},
 		{"a named edition", auto, "edition=9", 5, 9},
-		{"trial of an old search", string(defaults.Mark{Version: defaults.Release07}.AddTo([]byte(auto))), "", 5, 9},
 	} {
 		spec := resolveScaled(t, root, decode(t, c.text, strings.Fields(c.sets)...)).Spec
 		if spec.Data.Rules() != c.rules || spec.Edition != c.edition {
 			t.Errorf("%s: want rules %d and edition %d, got\n%s", c.name, c.rules, c.edition, spec.Canonical())
 		}
 
-		stored, err := job.Decode("stored.yaml", spec.Canonical(), nil)
+		stored, err := job.Decode("stored.yaml", spec.Text(), nil)
 		noError(t, err)
 		if again := resolveScaled(t, root, stored).Spec.Canonical(); !bytes.Equal(again, spec.Canonical()) {
 			t.Errorf("%s: the stored job\n%s\nbecomes\n%s", c.name, spec.Canonical(), again)

@@ -15,7 +15,7 @@ import (
 
 // The files scale*.go implement the job's field scale, which asks for a plan for a cluster. The job is first resolved
 // as if for one machine. scale_fastest.go then compares variants of that job with larger batches and less communication.
-// scale_search.go lists and times those variants, and has the search of the versions before 0.12.
+// scale_search.go lists and times those variants.
 // scale_quality.go, scale_muon.go and scale_finetune.go estimate what a variant needs to reach the same model quality.
 // This file turns a variant into job settings. docs/reference/defaults.md gives an overview.
 
@@ -107,11 +107,11 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 		p.setOptimizer(d, rateGrowth, steps)
 	}
 	ok = p.setSchedule(d, growth, batch, steps) && ok && (!v.local || p.setLocalSteps(d, steps, lane))
-	if growth > 1 && d.Defaults().PlansCounters {
+	if growth > 1 {
 		ok = p.setCounters(d, batch, steps) && ok && steps >= p.fewestSteps(batch)
 		ok = ok && p.canCompensateSummedLoss(rateGrowth)
 	}
-	if (growth > 1 || p.switched) && d.Defaults().PlansLastEpoch {
+	if growth > 1 || p.switched {
 		p.setLastEpoch(d, batch, steps)
 	}
 	if v.gradients != "" {
@@ -232,9 +232,6 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 
 	c.unplanned = &draft.Draft{Spec: r.spec}
 	c.unplanned.Replace("scale", nil)
-	if len(r.spec.Pretrained) == 0 && r.spec.Start.Weights == "" && !r.given.Has("precision") && !r.defaults().MixesOwnLayers {
-		c.unplanned.Replace("precision", nil) // The job has got mixed precision only because of the plan.
-	}
 
 	d := &draft.Draft{Spec: c.job.Spec}
 	if d.Has("workers.max") && d.Workers.Max > d.Lanes {

@@ -92,9 +92,6 @@ func TestPlansAdjustCounters(t *testing.T) {
 		t.Errorf("the rate decays by %g, want %g", got, want)
 	}
 
-	if old, _, _ := plan("version=0.8"); old.Spec.Value("early_stop.patience") != int64(5) {
-		t.Errorf("version 0.8 has changed:\n%s", old.Spec.Canonical())
-	}
 	if _, steps, _ := plan("model[1].batch_norm.momentum=0.0001"); steps < 100_000 {
 		t.Errorf("%d steps are too few for statistics that span 10,000", steps)
 	}
@@ -105,7 +102,7 @@ func TestPlansAdjustCounters(t *testing.T) {
 
 func TestPlansKeepTheBatchOfAJobThatStartsWithinAnEpoch(t *testing.T) {
 	t.Parallel()
-	j := resolved(t, scaleRoot(t), tunedLayers, "version=0.10")
+	j := resolved(t, scaleRoot(t), tunedLayers)
 	for _, step := range []int{0, 5} {
 		j.Spec.Start.Step = step
 		p := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()})
@@ -128,7 +125,6 @@ func TestPlansWithBatchNormTrainUntilTheRateFalls(t *testing.T) {
 		"schedule=constant":             false,
 		"schedule={step: {every: 500}}": false,
 		"model[1]=relu":                 false,
-		"version=0.9":                   false,
 	} {
 		j := resolved(t, root, tunedLayers+stops, eight, adjustAll, sets)
 		_, epochs := j.Length()

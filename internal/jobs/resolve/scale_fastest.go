@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 )
 
-// From version 0.12 on, a plan is the candidate with the lowest estimated time. A faster link or a further machine then
+// A plan is the candidate with the lowest estimated time. A faster link or a further machine then
 // never gives a slower plan, because three rules hold:
 //
 //   - The candidates do not depend on the link, and a further machine only adds to them.

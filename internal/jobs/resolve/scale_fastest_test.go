@@ -20,10 +20,9 @@ import (
 // local steps, both quantized formats, and records of unequal length.
 func plannableJobs(t *testing.T) []*resolve.Fitted {
 	characters, texts := textRoot(t), tuningRoot(t)
-	const version = `version="0.12"` // Without it, a job that states all its settings counts as one of an old release.
 	return []*resolve.Fitted{
-		resolve.FittedOf(resolved(t, texts, tunedLayers, version)),
-		resolve.FittedOf(resolved(t, characters, nextCharacter, tunedAdamW, version)),
+		resolve.FittedOf(resolved(t, texts, tunedLayers)),
+		resolve.FittedOf(resolved(t, characters, nextCharacter, tunedAdamW)),
 		resolve.FittedOf(resolved(t, texts, tuningJob())),
 		resolve.FittedOf(resolved(t, texts, tuningJob(), "model.mode=lora", "epochs=100")),
 	}
@@ -158,39 +157,18 @@ func TestClusterNotesPromiseNoPlanBelowWorkersMin(t *testing.T) {
 	t.Parallel()
 	root := scaleRoot(t)
 	workers := &survey.Cluster{Memory: make([]int64, 3), Cores: 1, BitsPerSecond: 1e7, Latency: 50 * time.Millisecond, Source: survey.Probed}
-	for _, version := range []string{`"0.11"`, `"0.12"`} {
-		spec := decode(t, tunedLayers, "lanes=3", "epochs=2", "workers.min=3", "version="+version)
-		notes := strings.Join(resolve.ClusterNotes(resolveScaled(t, root, spec), spec, workers), "\n")
-		if strings.Contains(notes, "on 1 machine") {
-			t.Errorf("version %s suggests fewer machines than workers.min: %s", version, notes)
-		}
-
-		var sooner float64
-		if found := regexp.MustCompile(`([\d.]+) times sooner`).FindStringSubmatch(notes); found != nil {
-			_, err := fmt.Sscan(found[1], &sooner)
-			noError(t, err)
-		}
-		if !strings.Contains(notes, "the job would use 3") || sooner > 3 {
-			t.Errorf("version %s: %s", version, notes)
-		}
-	}
-}
-
-// A complete job without a version counts as one of release 0.7, but gets the newest planner once it asks for a plan.
-func TestClusterNotesUseThePlannerThatTheJobWouldGet(t *testing.T) {
-	t.Parallel()
-	root := tuningRoot(t)
-	workers := &survey.Cluster{Memory: make([]int64, 8), Cores: 1, BitsPerSecond: 1e9, Source: survey.Probed}
-	notes := func(sets ...string) string {
-		spec := decode(t, tunedLayers, append(sets, "epochs=2000", "precision=float32")...)
-		return strings.Join(resolve.ClusterNotes(resolveScaled(t, root, spec), spec, workers), "\n")
+	spec := decode(t, tunedLayers, "lanes=3", "epochs=2", "workers.min=3")
+	notes := strings.Join(resolve.ClusterNotes(resolveScaled(t, root, spec), spec, workers), "\n")
+	if strings.Contains(notes, "on 1 machine") {
+		t.Errorf("the notes suggest fewer machines than workers.min: %s", notes)
 	}
 
-	got, newest, old := notes(), notes(`version="0.12"`), notes(`version="0.7"`)
-	if got != newest {
-		t.Errorf("without a version, the notes are\n%s\nwant\n%s", got, newest)
+	var sooner float64
+	if found := regexp.MustCompile(`([\d.]+) times sooner`).FindStringSubmatch(notes); found != nil {
+		_, err := fmt.Sscan(found[1], &sooner)
+		noError(t, err)
 	}
-	if old == newest {
-		t.Errorf("a job that states version 0.7 gets the notes of the newest planner: %s", old)
+	if !strings.Contains(notes, "the job would use 3") || sooner > 3 {
+		t.Errorf("the notes are %s", notes)
 	}
 }

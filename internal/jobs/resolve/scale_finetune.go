@@ -28,9 +28,9 @@ const (
 )
 
 // fullyTuned returns the job's pretrained model if the job has exactly one and fine-tunes all of its weights.
-// Otherwise, or if the job's version has no special plans for fine-tuning, it returns nil.
+// Otherwise it returns nil.
 func fullyTuned(s *job.Spec) *job.Pretrained {
-	if !markOf(s).Version.Table().PlansFineTuning || len(s.Pretrained) != 1 || s.Pretrained[0].Mode != pretrained.Full {
+	if len(s.Pretrained) != 1 || s.Pretrained[0].Mode != pretrained.Full {
 		return nil
 	}
 	return &s.Pretrained[0]
@@ -80,7 +80,7 @@ func (p *planner) withMuonForTuning() (*planner, bool) {
 // also applies to groups that the user has written, and the plan's note lists each factor that has changed.
 func (p *planner) capHeadRate(d *draft.Draft, raise float64) {
 	base := p.base.Spec
-	if !d.Defaults().CapsHeadRate || !p.fineTunes() || !hasAdamsRates(base.Net.Optimizer.Kind) {
+	if !p.fineTunes() || !hasAdamsRates(base.Net.Optimizer.Kind) {
 		return
 	}
 

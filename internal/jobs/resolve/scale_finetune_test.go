@@ -52,10 +52,6 @@ func TestFineTuningTakesFewStepsWithMuon(t *testing.T) {
 		t.Errorf("the stored job\n%s\nbecomes\n%s", j.Spec.Canonical(), again.Spec.Canonical())
 	}
 
-	old := resolved(t, root, tuningJob(), slowEight, "version=0.9")
-	if got, want := planSummary(old), "8 machines, 8 lanes, 288 steps of 256, adamw 0.0014, int8"; got != want {
-		t.Errorf("version 0.9 gets %s, but that release planned %s", got, want)
-	}
 }
 
 func TestPlansCapTheRateOfAClassifiersHead(t *testing.T) {
@@ -76,7 +72,6 @@ func TestPlansCapTheRateOfAClassifiersHead(t *testing.T) {
 		"on one machine":       {headRate(), 0.005},
 		"planned with Muon":    {headRate(slowEight), 0.01},
 		"planned with AdamW":   {headRate(slowEight, "optimizer=adamw"), 0.01},
-		"planned by 0.10":      {headRate(slowEight, `version="0.10"`), 0.02},
 		"a slow head":          {headRate(slowHead), 0.001},
 		"a slow head, planned": {headRate(slowHead, slowEight), 0.004},
 	} {

@@ -23,7 +23,7 @@ func TestPlansExpectAMissingMachine(t *testing.T) {
 		}
 	}
 
-	for set, want := range map[string]int{"version=0.9": 4, "scale.machines=2": 2, "scale.adjust=[global_batch, lr, warmup, epochs]": 1} {
+	for set, want := range map[string]int{"scale.machines=2": 2, "scale.adjust=[global_batch, lr, warmup, epochs]": 1} {
 		if s := plan(set); s.Lanes != want {
 			t.Errorf("%s: %d lanes, want %d", set, s.Lanes, want)
 		}
@@ -54,11 +54,8 @@ lanes: 1
 epochs: 1000
 `
 	root, cluster := scaleRoot(t), job.Scale{Machines: 8, Cores: 1, BitsPerSecond: 1e6, Adjust: job.AdjustableSettings()}
-	for version, want := range map[string]int{"0.10": 1024, "0.11": 2048} {
-		j := resolved(t, root, wide, "version="+version)
-		if got := 32 * resolve.NewPlanner(fitted(j), cluster).BestGrowth(8); got != want {
-			t.Errorf("version %s plans a batch of %d for eight machines, want %d", version, got, want)
-		}
+	if got := 32 * resolve.NewPlanner(fitted(resolved(t, root, wide)), cluster).BestGrowth(8); got != 2048 {
+		t.Errorf("the plan has a batch of %d for eight machines, want 2048", got)
 	}
 }
 
@@ -77,16 +74,9 @@ epochs: 10
 workers: {min: 2}
 `
 	root, cluster := scaleRoot(t), job.Scale{Machines: 2, Cores: 1, BitsPerSecond: 1e9}
-	seconds := map[string]float64{}
-	for _, version := range []string{"0.10", "0.11"} {
-		j := fitted(resolved(t, root, wide, "version="+version))
-		p := resolve.NewPlanner(j, cluster)
-		seconds[version] = p.UnchangedSeconds()
-		if asPlan := p.VariantSeconds(j, 2); seconds[version] != asPlan {
-			t.Errorf("version %s: the job takes %g s unchanged, but %g s as a plan", version, seconds[version], asPlan)
-		}
-	}
-	if seconds["0.11"] <= seconds["0.10"] {
-		t.Errorf("the estimates are %v, but version 0.11 should expect less overlap", seconds)
+	j := fitted(resolved(t, root, wide))
+	p := resolve.NewPlanner(j, cluster)
+	if unchanged, asPlan := p.UnchangedSeconds(), p.VariantSeconds(j, 2); unchanged != asPlan {
+		t.Errorf("the job takes %g s unchanged, but %g s as a plan", unchanged, asPlan)
 	}
 }

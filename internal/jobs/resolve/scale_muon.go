@@ -37,7 +37,7 @@ func (p *planner) withMuon() (*planner, bool) {
 		return nil, false
 	}
 	// With a summed loss, SGD's learning rate is no guide to Muon's.
-	if old.Kind == "sgd" && p.sumsLoss() && markOf(base).Version.Table().PlansCounters {
+	if old.Kind == "sgd" && p.sumsLoss() {
 		return nil, false
 	}
 	fields := fieldsForMuon(old)

@@ -132,7 +132,7 @@ func TestMuonWithoutARateGetsTheSettingsOfPlans(t *testing.T) {
 func TestDefaultImageModelTrainsAllEpochs(t *testing.T) {
 	root := t.TempDir()
 	writeImages(t, root)
-	for set, want := range map[string]int64{"version=0.9": 30, "version=0.8": 10, "optimizer=adamw": 10} {
+	for set, want := range map[string]int64{"seed=0": 30, "optimizer=adamw": 10} {
 		j := resolved(t, root, "data: {train: photos, validation: photos}\nepochs: 30\n", set)
 		if got := j.Spec.Value("early_stop.patience"); got != want {
 			t.Errorf("%s: the patience is %v, want %d", set, got, want)

@@ -27,7 +27,7 @@ func (p Scaling) Warnings() []dataset.Warning {
 	if p.choice == nil {
 		return nil
 	}
-	return slices.Concat(p.choice.limitWarnings(p.job), p.choice.preferWarnings(p.job), p.choice.qualityWarnings(), p.choice.extrapolationWarnings())
+	return slices.Concat(p.choice.limitWarnings(p.job), p.choice.preferWarnings(p.job), p.choice.extrapolationWarnings())
 }
 
 // Note returns a line that describes how the job's settings were adapted to its cluster. It is empty if the job
@@ -159,14 +159,6 @@ func (c *choice) muonNote() string {
 	return fmt.Sprintf(" (%.1f by Muon alone)", c.muonSpeedup)
 }
 
-// caveat returns a phrase to print after the speed-up of a plan that is suggested but not applied.
-func (c *choice) caveat() string {
-	if c.qualityRisk() != "" {
-		return ", at a risk to the quality"
-	}
-	return c.muonNote()
-}
-
 // changedFields compares the given fields of a setting, such as the optimizer, before and after the job was adapted to
 // a cluster. It returns "name value" for each field that has changed.
 func changedFields(old, planned nn.Node, names ...string) (changed []string) {
@@ -191,7 +183,7 @@ func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 	case c.adjusted != nil:
 		why = fmt.Sprintf("the settings that you fixed in the job limit the speed-up; with %s, "+
 			"%s would be an estimated %.1f times as fast as the one-machine job%s: %s",
-			remedy.Set("scale.adjust", job.AdjustableSettings()), machines(c.adjusted.machines), c.adjusted.compare().Speedup(), c.adjusted.caveat(), remedy.Adjust(s.Machines))
+			remedy.Set("scale.adjust", job.AdjustableSettings()), machines(c.adjusted.machines), c.adjusted.compare().Speedup(), c.adjusted.muonNote(), remedy.Adjust(s.Machines))
 	case c.machines < s.Machines && survey.Uneven(speedsOf(*c.base.Spec.Scale)[:c.machines+1]):
 		why = "the other machines are too slow to make up for the extra communication"
 	case c.machines < s.Machines && c.machines != roundMachines(s.Machines):
@@ -222,7 +214,7 @@ func (c *choice) batchLimit() string {
 		return fmt.Sprintf("at a batch of %d; fine-tuning with Muon needs at least %d steps, and allows at most %d times the original batch of %d",
 			batch, minMuonTuningSteps, maxTuningGrowth, base.GlobalBatch)
 	}
-	if fewest := fewestSteps(base, 2*batch); markOf(base).Version.Table().PlansCounters && steps < 2*fewest {
+	if fewest := fewestSteps(base, 2*batch); steps < 2*fewest {
 		return fmt.Sprintf("at a batch of %d; a plan enlarges the batch further only if at least %d steps remain, to keep the model's quality, "+
 			"and doubling it would halve this plan's %d steps", batch, fewest, steps)
 	}

@@ -1,11 +1,9 @@
 package resolve
 
 import (
-	"fmt"
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
@@ -140,26 +138,4 @@ func fewestSteps(base *job.Spec, batch int) int {
 		return minMuonSteps
 	}
 	return 0
-}
-
-// qualityRisk describes how a plan's larger batch may harm the model's quality. Only plans of versions before 0.9,
-// which lack a minimum number of steps, have this risk. For others the result is empty.
-func (c *choice) qualityRisk() string {
-	from, to := c.base.Spec.GlobalBatch, c.job.Spec.GlobalBatch
-	steps, _ := c.job.Length()
-	fewest := fewestSteps(c.base.Spec, to)
-	if markOf(c.base.Spec).Version.Table().PlansCounters || fewest != minTuningSteps && steps >= fewest {
-		return ""
-	}
-	return fmt.Sprintf("the plan raises global_batch from %d to %d and leaves %d steps, without the safety limits that version 0.9 introduced", from, to, steps)
-}
-
-// qualityWarnings returns a warning if the plan may harm the model's quality.
-func (c *choice) qualityWarnings() []dataset.Warning {
-	if c.qualityRisk() == "" {
-		return nil
-	}
-	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("the model may lose quality, because %s; to keep the batch size, "+
-		"use %s and leave it out of scale.adjust",
-		c.qualityRisk(), remedy.Set("global_batch", c.base.Spec.GlobalBatch))}}
 }

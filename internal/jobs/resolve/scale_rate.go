@@ -20,7 +20,7 @@ func (p *planner) setOptimizer(d *draft.Draft, growth float64, steps int) {
 		changed["lr"] = draft.ScaleRate(learningRate(optimizer), draft.RateFactor(optimizer.Kind, min(growth, p.maxRateGrowth())))
 		p.capHeadRate(d, draft.Number(changed["lr"])/learningRate(optimizer))
 	}
-	if d.Defaults().PlansCounters && p.sumsLoss() {
+	if p.sumsLoss() {
 		undoGrowthOfSum(optimizer, changed, growth)
 	}
 	if p.suitsLargeBatches() {

@@ -81,15 +81,10 @@ func (p *planner) open(setting string) bool { return slices.Contains(p.scale.Adj
 
 // seconds returns the estimated training time of a job on the given number of the cluster's machines.
 func (p *planner) seconds(c cost.Job, machines int) float64 {
-	link := cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency}
-	table := (&draft.Draft{Spec: p.base.Spec}).Defaults()
-	link.IgnoreStripes, link.AsRelease09 = !table.PlansStripes, !table.PlansStages
-	// One machine needs no network. Versions before 0.12 assume that it fetches its records over the network, if it
-	// belongs to a larger cluster.
-	if p.scale.Machines <= 1 || machines == 1 && table.PlansFastest {
-		link = cost.Link{}
+	link := cost.Link{Refined: true}
+	if p.scale.Machines > 1 && machines > 1 { // One machine needs no network.
+		link.BitsPerSecond, link.Latency = float64(p.scale.BitsPerSecond), p.scale.Latency
 	}
-	link.Refined = table.PlansFastest
 	return c.Seconds(p.workers(machines), link) + c.Start(machines, link)
 }
 
@@ -97,11 +92,8 @@ func (p *planner) seconds(c cost.Job, machines int) float64 {
 // Unlike seconds, it accounts for the size of a worker's last pass, and for the cheap quantization of LoRA's gradients.
 // Use it on both sides of a comparison, because an estimate without these terms would be too favorable.
 func (p *planner) variantSeconds(j *Fitted, machines int) float64 {
-	c, table := j.Cost(), markOf(p.base.Spec).Version.Table()
-	c.FewGradients = table.PlansQuantizedAdapters && p.trainsOnlyAdapters()
-	if table.PlansLastPass {
-		c.LastPass = p.lastPass(j, machines)
-	}
+	c := j.Cost()
+	c.FewGradients, c.LastPass = p.trainsOnlyAdapters(), p.lastPass(j, machines)
 	return p.seconds(c, machines)
 }
 
@@ -122,77 +114,14 @@ func (p *planner) lastPass(j *Fitted, machines int) float64 {
 // search returns the best plan. If changing the settings that the user has specified would allow a much faster plan,
 // the result includes that plan too, as a suggestion.
 func (p *planner) search() choice {
-	c, free := p.best(), *p
+	c, free := p.fastest(), *p
 	free.scale.Adjust = job.AdjustableSettings()
 	if c.named = slices.DeleteFunc(job.AdjustableSettings(), p.open); len(c.named) > 0 && muchSooner*muonRecords*c.speedup <= float64(p.scale.Machines) {
-		if adjusted := free.best(); muchSooner*adjusted.seconds <= c.seconds {
+		if adjusted := free.fastest(); muchSooner*adjusted.seconds <= c.seconds {
 			c.adjusted = &adjusted
 		}
 	}
 	return c
-}
-
-// best returns the best plan, trying both the job's own optimizer and Muon. Versions before 0.12 decide one setting
-// after the other, and keep the simpler alternative unless another is clearly faster.
-func (p *planner) best() choice {
-	if markOf(p.base.Spec).Version.Table().PlansFastest {
-		return p.fastest()
-	}
-
-	one := choice{variant: variant{machines: 1}, job: p.base, seconds: p.seconds(p.base.Cost(), 1)}
-	best, by, muonSpeedup := p.bestMachines(one), p, 0.0
-	if muon, ok := p.withMuon(); ok {
-		alone := muon.bestGrowth(variant{machines: 1, lanes: p.base.Spec.Lanes})
-		if c := muon.bestMachines(alone); c.job != nil && c.beats(best) {
-			best, by = c, muon
-			if alone.job != nil {
-				muonSpeedup = one.seconds / alone.seconds
-			}
-		}
-	}
-
-	best = by.withMoreLanes(best)
-	best.muonSpeedup, best.tunesWithMuon = muonSpeedup, by.tunesWithMuon()
-	best = p.orUnchanged(best)
-	best.base, best.speedup = p.base, one.seconds/best.seconds
-	return best
-}
-
-// bestMachines returns the best plan over all numbers of machines, given the plan for one machine. It tries the numbers
-// in descending order, and stops when even a linear speed-up could not beat the best plan so far.
-func (p *planner) bestMachines(one choice) choice {
-	best := one
-	for _, n := range slices.Backward(p.machineCounts()) {
-		if one.job != nil && float64(n)*best.seconds <= one.seconds {
-			break
-		}
-		for _, lanes := range p.lanes(n) {
-			if c := p.bestTraffic(variant{machines: min(n, lanes), lanes: lanes}); c.job != nil && c.beats(best) {
-				best = c
-			}
-		}
-	}
-	return best
-}
-
-// machineCounts returns the numbers of machines to try, in ascending order. They are:
-//
-//   - the size of the cluster, and its repeated halves;
-//   - each number n for which the n fastest machines are clearly faster than the rest;
-//   - the powers of two, which divide the usual batch sizes and numbers of lanes evenly.
-func (p *planner) machineCounts() []int {
-	counts := p.speedDrops()
-	for n := p.scale.Machines; n > 1; n /= 2 {
-		counts = append(counts, n)
-	}
-	if (&draft.Draft{Spec: p.base.Spec}).Defaults().PlansPowersOfTwo {
-		for n := 2; n < p.scale.Machines; n *= 2 {
-			counts = append(counts, n)
-		}
-	}
-
-	slices.Sort(counts)
-	return slices.Compact(counts)
 }
 
 // lanes returns the numbers of lanes (slices of the batch) that the planner tries for the given number of machines. The
@@ -231,16 +160,6 @@ func (p *planner) traffics(v variant) []variant {
 		}
 	}
 	return all
-}
-
-// bestTraffic returns the best plan for the variant's machines and lanes. The result's job is nil if no plan is valid.
-func (p *planner) bestTraffic(layout variant) (best choice) {
-	for _, v := range p.traffics(layout) {
-		if c := p.bestGrowth(v); c.job != nil && c.beats(best) && (!v.local || best.job == nil || minLocalGain*c.seconds < best.seconds) {
-			best = c
-		}
-	}
-	return best
 }
 
 // growths returns the factors by which a plan may enlarge the batch, in ascending order. A GAN keeps its batch size,

@@ -17,22 +17,6 @@ import (
 // is relative to the fastest machine alone. The resolved job omits scale.speeds, so that workers of release 0.9 can
 // read it.
 
-// minUnevenGain is the speed-up over the unchanged job that a plan needs on machines of different speeds. Estimates for
-// such machines are less certain, because the slowest machine determines the time of a step.
-const minUnevenGain = 1.15
-
-// orUnchanged returns the given plan, unless the machines differ in speed and the unchanged job would be about as fast
-// on them. In that case it returns the unchanged job.
-func (p *planner) orUnchanged(c choice) choice {
-	if !survey.Uneven(speedsOf(p.scale)) {
-		return c
-	}
-	if same := p.base.estimateUnchanged(p.scale); same.seconds < minUnevenGain*c.seconds {
-		return same
-	}
-	return c
-}
-
 // speedsOf returns the relative speed of each machine in a job's "scale" section, in descending order.
 func speedsOf(s job.Scale) []float64 {
 	speeds := slices.Repeat([]float64{1}, max(s.Machines, len(s.Speeds)))

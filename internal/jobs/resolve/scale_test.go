@@ -64,7 +64,7 @@ func TestPlansKeepEnoughSteps(t *testing.T) {
 		{texts, "epochs=10", 4},
 		{texts, "epochs=2 model.mode=lora", 2},
 		{texts, "epochs=10 model.mode=frozen", 1},
-		{nextCharacter, "version=0.9 epochs=10 optimizer=muon", 2},
+		{nextCharacter, "epochs=10 optimizer=muon", 2},
 		{table, "epochs=30", 1},
 		{table, "epochs=150 global_batch=128", 4},
 	} {
@@ -73,44 +73,6 @@ func TestPlansKeepEnoughSteps(t *testing.T) {
 		for growth, want := range map[int]bool{c.most: true, 2 * c.most: false} {
 			if _, ok := p.Variant(8, growth); ok != want {
 				t.Errorf("%s%s: %d times the batch is allowed: %t", c.text, c.set, growth, ok)
-			}
-		}
-	}
-}
-
-func TestOlderPlansWarnOfFewSteps(t *testing.T) {
-	root := scaleRoot(t)
-	for set, want := range map[string]string{
-		"version=0.8":                  "may lose quality",
-		"version=0.8 global_batch=128": "at a risk to the quality", // of the advice to adjust the batch
-		"version=0.9":                  "",
-	} {
-		notes := strings.Join(resolved(t, root, "data: {train: numbers.csv, target: y}\n", append(strings.Fields(set), eight)...).Notes(), "\n")
-		for _, risk := range []string{"may lose quality", "at a risk to the quality"} {
-			if strings.Contains(notes, risk) != (risk == want) {
-				t.Errorf("%s: want %q in: %s", set, want, notes)
-			}
-		}
-	}
-}
-
-func TestOlderPlansWarnOfFineTuningWithALargerBatch(t *testing.T) {
-	tier.From(t, tier.CI)
-	t.Parallel()
-	root := scaleRoot(t)
-	const lora = "version=0.8 model.mode=lora scale.adjust=[global_batch,epochs] "
-	for set, want := range map[string]string{
-		"version=0.8":                 "may lose quality",
-		"version=0.8 global_batch=32": "at a risk to the quality", // of the advice to adjust the batch
-		lora + "global_batch=32":      "may lose quality",
-		lora + "global_batch=256":     "", // the data allow only twice that
-		"version=0.9":                 "",
-	} {
-		sets := append(strings.Fields(set), "scale.machines=8", "scale.cores=1", "scale.network=10Gbit", "scale.latency=0s")
-		notes := strings.Join(resolved(t, root, sizedJobs()["texts"]+"epochs: 2000\n", sets...).Notes(), "\n")
-		for _, risk := range []string{"may lose quality", "at a risk to the quality"} {
-			if strings.Contains(notes, risk) != (risk == want) {
-				t.Errorf("%s: want %q in: %s", set, want, notes)
 			}
 		}
 	}
@@ -180,8 +142,7 @@ func TestScaleKeepsWhatTheJobNames(t *testing.T) {
 func TestScaleSaysWhyItPlansForFewer(t *testing.T) {
 	root := scaleRoot(t)
 	for want, set := range map[string][]string{
-		"the dataset is too small":    {eight, adjustAll, "data.train={path: numbers.csv, take: 300}", "epochs=2", "version=0.8"},
-		"only if at least 4000 steps": {eight, adjustAll, "epochs=2", "version=0.9"},
+		"only if at least 4000 steps": {eight, adjustAll, "epochs=2"},
 		"that the job sets":           {eight, "scale.network=1Mbit", "scale.latency=1s"},
 		"with `--set 'scale.adjust=[global_batch, lanes, lr, warmup, epochs, optimizer]'`, 8 machines": {eight},
 	} {
@@ -222,7 +183,7 @@ func TestScaleStretchesTheSchedule(t *testing.T) {
 
 // The last batch of an epoch may be nearly empty.
 func TestScaleCountsTheScheduleInEpochs(t *testing.T) {
-	j := resolveScaled(t, scaleRoot(t), decode(t, tunedLayers, "data.train={path: numbers.csv, take: 4100}", "epochs=40", "schedule={step: {every: 10}}"))
+	j := resolveScaled(t, scaleRoot(t), decode(t, tunedLayers, "data.train={path: numbers.csv, take: 4100}", "epochs=4000", "schedule={step: {every: 1000}}"))
 	planned, ok := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()}).Variant(8, 8)
 	if !ok {
 		t.Fatal("no variant")
@@ -262,7 +223,7 @@ func TestScaleTunesAdamForLargeBatches(t *testing.T) {
 	tier.From(t, tier.CI)
 	root := scaleRoot(t)
 	plan := func(set ...string) (tuning [3]float64, epochs float64) {
-		j := resolveScaled(t, root, decode(t, tunedLayers, append([]string{"epochs=20", "optimizer={adamw: {lr: 0.001}}"}, set...)...))
+		j := resolveScaled(t, root, decode(t, tunedLayers, append([]string{"resolved=true", "epochs=2000", "optimizer={adamw: {lr: 0.001}}"}, set...)...))
 		p := resolve.NewPlanner(fitted(j), job.Scale{Adjust: job.AdjustableSettings()})
 		planned, ok := p.Variant(8, 8)
 		if !ok {
@@ -307,7 +268,7 @@ func TestScaleKeepsTheRecipeOfAScript(t *testing.T) {
 func TestAnotherMachineDoesNotWorsenAPlan(t *testing.T) {
 	root := scaleRoot(t)
 	plan := func(machines int) *prepare.Job {
-		return resolved(t, root, tunedLayers, "version=0.9", "lanes=8", "global_batch=1024", "early_stop={patience: 2}", "data.validation={fraction: 0.1}",
+		return resolved(t, root, tunedLayers, "lanes=8", "global_batch=1024", "early_stop={patience: 2}", "data.validation={fraction: 0.1}",
 			fmt.Sprintf("scale={machines: %d, cores: 1, network: 100Gbit}", machines))
 	}
 

@@ -17,11 +17,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// refinesSplits reports whether the job reads a table whose splits are not final yet.
-func (r *resolver) refinesSplits() bool {
-	return r.draft().MayRefineSplits() && !defaults.Of(r.spec).Resolved
-}
-
 // splitColumn holds out the rows that a column of the table marks as test or validation, unless the user has chosen
 // these splits. An automatic job has done that already, before it chose its inputs.
 func (r *resolver) splitColumn(ctx context.Context) (*job.Spec, error) {
@@ -29,7 +24,7 @@ func (r *resolver) splitColumn(ctx context.Context) (*job.Spec, error) {
 	isOpen := func(path string) bool {
 		return !d.Has(path) || r.start.Training != nil && (chose(d.Spec, path+".fraction") || chose(d.Spec, path+".column"))
 	}
-	if !r.refinesSplits() || !r.defaults().ObeysSplitColumn || r.automatic != nil || !isOpen("data.test") {
+	if !d.MayRefineSplits() || r.automatic != nil || !isOpen("data.test") {
 		return r.spec, nil
 	}
 
@@ -42,10 +37,10 @@ func (r *resolver) splitColumn(ctx context.Context) (*job.Spec, error) {
 		d.Replace(path, split)
 	}
 	if d.Data.Test.Column != "" {
-		drawInstead("data.test", r.defaults().TestFraction)
+		drawInstead("data.test", defaults.TestFraction)
 	}
 	if d.Data.Validation.Column != "" && isOpen("data.validation") {
-		drawInstead("data.validation", r.defaults().ValidationFraction)
+		drawInstead("data.validation", defaults.ValidationFraction)
 	}
 	if _, err := d.Apply(); err != nil {
 		return nil, err
@@ -59,14 +54,14 @@ func (r *resolver) splitColumn(ctx context.Context) (*job.Spec, error) {
 // splits that they had for the start model, and related rows stay in one split.
 func (r *resolver) separateRows(ctx context.Context) (*job.Spec, error) {
 	d := r.draft()
-	if !r.refinesSplits() {
+	if !d.MayRefineSplits() {
 		return r.spec, nil
 	}
 	data := r.spec.Data
 	split := d.RandomSplit()
 	// The rule for appended copies, which a job may have inherited, does not cover the copies within a new table.
 	copies := cmp.Or(data.Test.Copies, data.Validation.Copies)
-	copiesOpen := split != "" && r.defaults().KeepsRelatedRows && (copies == "" || copies == dataset.CopiesAppended)
+	copiesOpen := split != "" && (copies == "" || copies == dataset.CopiesAppended)
 
 	kept, appended, err := r.keepOldSplits(ctx, d)
 	switch {
@@ -95,7 +90,7 @@ func (r *resolver) separateRows(ctx context.Context) (*job.Spec, error) {
 // keepNumericInputs states the type of a numeric column that the start model reads, and by which the job now splits its
 // table. Without a type, such a column would be ignored, and the inputs would no longer fit the model.
 func (r *resolver) keepNumericInputs(d *draft.Draft) {
-	if r.start.Data == nil || !r.defaults().TestsUnseenRows {
+	if r.start.Data == nil {
 		return
 	}
 	if keepsInput, _ := r.start.Keeps(&d.Start); !keepsInput {
@@ -126,8 +121,7 @@ func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, app
 		return slices.Max(append(d.Data.AppendedAt(), 0)) > 0, false, nil
 	}
 	data, old := d.Data, r.start.Training
-	if !r.defaults().TestsUnseenRows || old == nil ||
-		!slices.Equal(draft.Texts(d.Value("data.target")), draft.Texts(old.Value("data.target"))) {
+	if old == nil || !slices.Equal(draft.Texts(d.Value("data.target")), draft.Texts(old.Value("data.target"))) {
 		return false, false, nil
 	}
 

@@ -25,7 +25,7 @@ import (
 // checkTypedColumns returns an error if the job gives a type to a column that is not among the inputs of the model that
 // it continues. The user expects the model to learn from such a column, but the model has no weights for it.
 func (r *resolver) checkTypedColumns(train *dataset.Part) error {
-	if r.start.Job == nil || !r.defaults().RefusesUnreadColumns {
+	if r.start.Job == nil {
 		return nil
 	}
 	types, _ := r.spec.Value("data.columns").(object)
@@ -96,7 +96,7 @@ func (r *resolver) stillIgnored(ctx context.Context, train *dataset.Part) []data
 	if o, isTable := data.Options.(*dataset.CSV); isTable && err == nil {
 		// A new model would choose its own inputs, and would also ignore the columns that fail this review.
 		o.Inputs = nil
-		err = dataset.ReviewPhrases(ctx, data, r.root, table)
+		err = dataset.ReviewInputs(ctx, data, r.root, table, false)
 	}
 	if err != nil { // The job's data are readable, so do not fail the job for the sake of a warning.
 		return nil

@@ -34,7 +34,7 @@ func TestResolvedJobsSurviveOtherTools(t *testing.T) {
 
 	for name, text := range jobs {
 		t.Run(name, func(t *testing.T) {
-			want := resolve.File(resolved(t, root, text, newest).Spec)
+			want := resolved(t, root, text).Spec.File()
 			for _, tool := range tools {
 				cmd := exec.CommandContext(t.Context(), tool[0], tool[1:]...)
 				cmd.Stdin, cmd.Stderr = bytes.NewReader(want), t.Output()
@@ -43,7 +43,7 @@ func TestResolvedJobsSurviveOtherTools(t *testing.T) {
 
 				for other := range strings.SplitSeq(string(out), "\x00") {
 					// TestEqualSettingsGiveOneHash shows that resolving leaves this form as it is.
-					if got := resolve.File(resolve.Respelled(decode(t, other))); !bytes.Equal(got, want) {
+					if got := resolve.Respelled(decode(t, other)).File(); !bytes.Equal(got, want) {
 						t.Errorf("%s\nbecomes\n%s\nand then\n%s", want, other, got)
 					}
 				}

@@ -37,9 +37,7 @@ func (r *resolver) objective(context.Context) (*job.Spec, error) {
 			d.Set("metrics", o.Metrics)
 		}
 	}
-	// The learning rate is chosen later. The optimizer is set here already, because the order of the fields in the
-	// job's text can affect its hash.
-	d.Set("optimizer", "adamw")
+	d.Set("optimizer", "adamw") // The learning rate is chosen later.
 	d.Because("optimizer", "usual for fine-tuning")
 	return d.Apply()
 }
@@ -124,8 +122,13 @@ func (r *resolver) featureCache(context.Context) (*job.Spec, error) {
 	if need := int(min(j.FeatureBytes>>20+1, maxFeatureCache)); need > d.Workers.Features {
 		d.Set("workers.features", need)
 	}
-	if j.Plan.Features() > 0 && len(d.Augment) == 0 {
+	if r.cachesFeatures() {
 		d.Set("shuffle", "lane")
 	}
 	return d.Apply()
+}
+
+// cachesFeatures reports whether the workers can keep the outputs of the job's frozen pretrained layers.
+func (r *resolver) cachesFeatures() bool {
+	return r.ungrouped != nil && r.ungrouped.Plan.Features() > 0 && len(r.spec.Augment) == 0
 }

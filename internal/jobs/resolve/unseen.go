@@ -17,7 +17,7 @@ import (
 // model has not seen. If the start model was split in that way, the job also gets the settings that repeat its split.
 func (r *resolver) splitByContent(context.Context) (*job.Spec, error) {
 	d, old := r.draft(), r.start
-	if !r.defaults().TestsUnseenRows || !d.MayUseNewFields() || d.FeedSteps > 0 || d.Draws > 1 || !d.Data.MayDrawByContent() {
+	if d.FeedSteps > 0 || d.Draws > 1 || !d.Data.MayDrawByContent() {
 		return r.spec, nil
 	}
 
@@ -41,7 +41,7 @@ func (r *resolver) splitByContent(context.Context) (*job.Spec, error) {
 // startBound returns the start model's record of what it has not seen. It returns nil if the model has none, if the
 // job's data cannot use it, or if the user has set data.unseen.
 func (r *resolver) startBound(data *dataset.Spec) *shard.Unseen {
-	if r.given == nil || r.given.Has("data.unseen") || defaults.Of(r.spec).Resolved || !data.DrawsByContent() {
+	if r.given.Has("data.unseen") || !data.DrawsByContent() {
 		return nil
 	}
 	return r.start.Unseen(data.Format)

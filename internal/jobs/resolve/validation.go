@@ -11,13 +11,10 @@ import (
 // Early stopping and hyperparameter searches choose the model with the best score on some records. That score is too
 // optimistic, so those records must not be reported as a test set. This file gives such jobs a validation set.
 
-// SearchValidations is like validations, but returns each way as a list of overrides for the job of a search. given is
-// that job as the user wrote it, and resolved is the same job with its defaults filled in.
-//
-// A job without a version gets a validation set even if it specifies all other settings. Training such a job must give
-// the same model as in earlier releases, but the trials of a search are new jobs.
-func SearchValidations(given, resolved *job.Spec, records int64) (ways [][]string) {
-	if !defaults.Of(given).Version.Table().ValidatesChoices || !resolved.Data.Validation.IsZero() {
+// SearchValidations is like validations, but returns each way as a list of overrides for the job of a search. Even a
+// job that was resolved long ago gets a validation set, because the trials of a search are new jobs.
+func SearchValidations(resolved *job.Spec, records int64) (ways [][]string) {
+	if !resolved.Data.Validation.IsZero() {
 		return nil
 	}
 	for _, settings := range validations(resolved, records) {
@@ -44,7 +41,7 @@ func validations(spec *job.Spec, records int64) (ways [][]job.Setting) {
 	isDivisible := !spec.InOrder && spec.Draws <= 1 && spec.FeedSteps == 0
 
 	if isDivisible && (records >= draft.MinValidated || keepsTest) {
-		split := object{"fraction": draft.HeldOutFraction(markOf(spec).Version.Table().ValidationFraction, int(records))}
+		split := object{"fraction": draft.HeldOutFraction(defaults.ValidationFraction, int(records))}
 		if test.Last > 0 {
 			split = object{"last": test.Last}
 		}
@@ -61,8 +58,7 @@ func validations(spec *job.Spec, records int64) (ways [][]job.Setting) {
 
 // stopsWithoutValidation reports whether a job has early stopping, and still needs a validation set for it.
 func stopsWithoutValidation(spec *job.Spec) bool {
-	mark := markOf(spec)
-	return spec.Net.EarlyStop != nil && spec.Data.Validation.IsZero() && mark.Version.Table().ValidatesChoices && !mark.EndsDefaults()
+	return spec.Net.EarlyStop != nil && spec.Data.Validation.IsZero()
 }
 
 // validation gives a validation set to a job with early stopping that has none.

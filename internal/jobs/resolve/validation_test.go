@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 )
 
@@ -27,7 +26,7 @@ func TestEarlyStoppingNeverChoosesByTheTestSet(t *testing.T) {
 	}
 	hubtest.Write(t, root, "marked.csv", marked)
 	const (
-		training = "version: \"0.12\"\nmodel: [flatten, dense]\nloss: mse\noptimizer: adam\nepochs: 2\nglobal_batch: 8\nearly_stop: {patience: 2}\n"
+		training = "model: [flatten, dense]\nloss: mse\noptimizer: adam\nepochs: 2\nglobal_batch: 8\nearly_stop: {patience: 2}\n"
 		table    = "data: {format: csv, train: large.csv, test: {fraction: 0.2}, target: y}\n" + training
 		series   = "data: {format: series, train: large.csv, test: {last: 50}, time: t, target: y, window: 10}\n" + training
 	)
@@ -56,7 +55,6 @@ func TestEarlyStoppingNeverChoosesByTheTestSet(t *testing.T) {
 
 		"its own validation set": {table, "data.validation.fraction=0.5", [3]int64{200, 200, 100}},
 		"no early stopping":      {table, "early_stop=null", [3]int64{400, 0, 100}},
-		"version 0.11":           {table, "version=0.11", [3]int64{400, 0, 100}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			overrides := strings.Fields(c.overrides)
@@ -68,8 +66,8 @@ func TestEarlyStoppingNeverChoosesByTheTestSet(t *testing.T) {
 				t.Errorf("the splits have %v records, want %v", got, c.want)
 			}
 
-			text := resolve.File(j.Spec)
-			if again := resolve.File(resolved(t, root, string(text)).Spec); !bytes.Equal(again, text) {
+			text := j.Spec.File()
+			if again := resolved(t, root, string(text)).Spec.File(); !bytes.Equal(again, text) {
 				t.Errorf("resolving again changes\n%s\nto\n%s", text, again)
 			}
 		})

@@ -26,13 +26,7 @@ const TypicalSpeed = 60e9
 type Link struct {
 	BitsPerSecond float64       // in each direction
 	Latency       time.Duration // one way
-	// IgnoreStripes reproduces the estimates of job versions up to 0.8. They assume that a single core packs the
-	// gradients, and that it is never the bottleneck.
-	IgnoreStripes bool
-	// AsRelease09 reproduces the estimates of job versions up to 0.9. They assume that gradients are not packed in
-	// parallel on links of up to 1 Gbit/s, and that an all-gather is not pipelined.
-	AsRelease09 bool
-	// Refined selects the estimates by which job versions from 0.12 on choose a format for their gradients. They count the
+	// Refined selects the estimates by which a plan chooses a format for its gradients. They count the
 	// CPU time of quantizing and of sending, which dominates on a fast link, and they never rise with the bandwidth.
 	Refined bool
 }
@@ -137,7 +131,7 @@ func (j Job) divided(workers []Worker, link Link) float64 {
 	}
 	gather := float64(j.transfer(len(workers), link, j.GatherBytes) / 2)
 	atOnce := min(all, own+gather)
-	if link.BitsPerSecond == 0 || link.AsRelease09 || j.Divided == 0 {
+	if link.BitsPerSecond == 0 || j.Divided == 0 {
 		return atOnce
 	}
 

@@ -18,7 +18,6 @@ func TestStripesShareThePacking(t *testing.T) {
 		{1e8, 16, Link{BitsPerSecond: 2.5e9}, 1.5}, // the link becomes the limit
 		{1e8, 16, Link{BitsPerSecond: 1e9}, 1},
 		{5e5, 16, Link{BitsPerSecond: 100e9}, 1},
-		{1e8, 16, Link{BitsPerSecond: 100e9, IgnoreStripes: true}, 1},
 	} {
 		j := Job{Packed: c.elements, Bytes: c.elements}
 		messages := j.buckets() * 2 * messageSeconds
@@ -32,9 +31,8 @@ func TestStripesShareThePacking(t *testing.T) {
 func TestStripesShareThePackingOfInt4(t *testing.T) {
 	j, link := Job{Packed: 1e8, Bytes: 1e8 * Bits(4, 8) / 8}, Link{BitsPerSecond: 1e9}
 	one, striped := j.allReduce(8, 1, link), j.allReduce(8, 8, link)
-	link.AsRelease09 = true
-	if old := j.allReduce(8, 8, link); striped > 0.95*one || striped > 0.95*old || old != j.allReduce(8, 1, link) {
-		t.Errorf("%.3f s on one thread, %.3f s on eight, %.3f s as in release 0.9", one, striped, old)
+	if striped > 0.95*one {
+		t.Errorf("%.3f s on one thread, %.3f s on eight", one, striped)
 	}
 }
 
@@ -43,7 +41,6 @@ func TestStagesHideTheAllGather(t *testing.T) {
 	j, workers := Job{Divided: 16, Indivisible: 2, GatherBytes: 1e9}, []Worker{{Speed: 1}, {Speed: 1}}
 	for link, want := range map[Link]float64{
 		{BitsPerSecond: 1e9}:                           9,
-		{BitsPerSecond: 1e9, AsRelease09: true}:        12,
 		{BitsPerSecond: 1e9, Latency: 2 * time.Second}: 14,
 	} {
 		if got := j.divided(workers, link); math.Abs(got-want) > 0.01 {

@@ -96,8 +96,8 @@ func (j Job) allReduce(n, threads int, link Link) float64 {
 	seconds, messages := float64(j.Packed*packSeconds), 0.0
 	if link.BitsPerSecond > 0 {
 		sending := 8 * j.Bytes / (goodput * link.BitsPerSecond)
-		packs := seconds > minPackingFraction*(seconds+sending) && !link.AsRelease09
-		if (link.BitsPerSecond > minStripedRate || packs) && !link.IgnoreStripes {
+		packs := seconds > minPackingFraction*(seconds+sending)
+		if link.BitsPerSecond > minStripedRate || packs {
 			seconds = max(seconds/j.stripes(threads)+sending, j.Packed*sumSeconds/j.stripes(threads))
 		} else {
 			seconds += sending

@@ -12,12 +12,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -34,10 +32,8 @@ type File struct {
 	Path      string
 	Content   []byte // Content, if not nil, is the text of the job file. It is used instead of reading the file at Path.
 	Overrides []string
-	// EarlierRelease, if not empty, is the release whose defaults the job keeps, because that release began its training.
-	EarlierRelease string
-	DataRoot       string
-	Log            io.Writer // Log receives warnings and progress bars. If it is nil, they go to standard error.
+	DataRoot  string
+	Log       io.Writer // Log receives warnings and progress bars. If it is nil, they go to standard error.
 	// copies holds overrides that replace the job's URLs with the paths of their local copies. Fetched is true if the
 	// job uses any remote file.
 	copies  []string
@@ -66,6 +62,8 @@ type File struct {
 	// gives "reviews". Do not set it for jobs that outlive the command, because scripts rely on their ids and file
 	// names.
 	NameByFolder bool
+	// Written is set by Load. It is the job as the user wrote it, with its overrides but without any defaults.
+	Written *job.Spec
 	// SearchDropped is set by Read if the job file defines a hyperparameter search, but Read had to leave that section
 	// out of the request that submits the job.
 	SearchDropped bool
@@ -103,9 +101,6 @@ func (f *File) Warnings() io.Writer {
 // files.
 func (f *File) Settings() []string {
 	settings := slices.Concat(f.Overrides, f.copies)
-	if f.EarlierRelease != "" {
-		settings = append(settings, job.Setting{Path: "version", Value: f.EarlierRelease}.Override())
-	}
 	if f.finetunes() { // Leave out the overrides for the pretrained model, because completeWithModel applies them later.
 		return slices.DeleteFunc(settings, setsModelField)
 	}
@@ -127,7 +122,7 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 	}
 	// Let the cluster reject the job before any time is spent on its data.
 	if f.Permit != nil {
-		if err := f.Permit(ctx, f.Redacted(spec, text)); err != nil {
+		if err := f.Permit(ctx, f.Redacted(text)); err != nil {
 			return nil, nil, "", err
 		}
 	}
@@ -142,6 +137,7 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 		spec, text, err = f.Decode()
 	}
 	if err == nil {
+		f.Written = spec
 		root, err = f.Root()
 	}
 	if err == nil {
@@ -163,7 +159,7 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	request := f.Redacted(spec, text)
+	request := f.Redacted(text)
 	if spec, err = f.pin(ctx, spec, root); err != nil {
 		return nil, nil, err
 	}
@@ -172,7 +168,7 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 		// credentials changed something other than a file URL. Submit the resolved job instead, which refers to remote
 		// files only by the paths of their local copies.
 		f.SearchDropped = search.HasSearch(request.JobYaml)
-		request.JobYaml, request.Overrides = resolve.Text(spec), nil
+		request.JobYaml, request.Overrides = spec.Text(), nil
 	}
 	request.DataRoot = root
 	return spec, request, nil
@@ -200,18 +196,9 @@ func (f *File) Repeats(w profile.Warning) bool {
 	return f.Series == nil && (w.Kind == finding.Leak || w.Kind == finding.Unlabeled)
 }
 
-// Redacted returns a submit request for the job file, with credentials removed from its URLs. The arguments are the
-// decoded job and its text.
-//
-// If the job has a version field, the request carries the version in a marker comment instead, because an older
-// coordinator rejects a version that it does not know.
-func (f *File) Redacted(spec *job.Spec, text []byte) *pb.SubmitRequest {
-	r := &pb.SubmitRequest{JobYaml: []byte(pathscope.Redact(string(yamltext.Clean(text)))), FileName: f.Path, Overrides: pathscope.RedactAll(f.Settings())}
-	if spec.Has("version") {
-		r.JobYaml = defaults.Of(spec).AddTo(defaults.Unmarked(r.JobYaml))
-		r.Overrides = append(r.Overrides, defaults.DropField)
-	}
-	return r
+// Redacted returns a submit request for the text of the job file, with credentials removed from its URLs.
+func (f *File) Redacted(text []byte) *pb.SubmitRequest {
+	return &pb.SubmitRequest{JobYaml: []byte(pathscope.Redact(string(yamltext.Clean(text)))), FileName: f.Path, Overrides: pathscope.RedactAll(f.Settings())}
 }
 
 // Root returns the absolute directory for relative data paths. A relative --data-root is

@@ -81,15 +81,20 @@ func (f *File) hashData(ctx context.Context, spec *job.Spec) (hashes []string) {
 	return hashes
 }
 
+// CallDigest returns a digest that identifies the job that Load has read, as the user wrote it.
+func (f *File) CallDigest() string {
+	if f.Expansion.Digest != "" {
+		return f.Expansion.Digest
+	}
+	return f.callDigest(f.Written, nil)
+}
+
 // callDigest returns a digest that identifies the job as the user wrote it, together with the hashes of its data files.
 // It does not depend on the number of workers or on the data root.
 func (f *File) callDigest(spec *job.Spec, hashes []string) string {
 	parts := append(slices.Sorted(slices.Values(hashes)), spec.Workers.Labels)
 	if unbounded, err := spec.With(job.Setting{Path: "workers"}); err == nil {
 		spec = unbounded
-	}
-	if written, err := spec.With(job.Setting{Path: "version"}); err == nil && f.EarlierRelease != "" {
-		spec = written
 	}
 	parts = append(parts, string(resolve.Respelled(spec).Canonical()))
 

@@ -3,16 +3,13 @@ package runner
 import (
 	"context"
 	"fmt"
-	"io"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/connection/launchenv"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/pipe"
@@ -49,7 +46,7 @@ func (t *Target) UseLaunch(launch *launchenv.Cluster) {
 func (c *Conn) fitToLaunch(ctx context.Context, given *jobfile.Job, request *pb.SubmitRequest) (*pb.SubmitRequest, error) {
 	spec := given.Spec
 	if spec.Exact {
-		fitted, err := fitRequest(ctx, given, request, 1, c.on.Log)
+		fitted, err := fitRequest(ctx, given, request, 1)
 		if err == nil && spec.Workers.Min > max(spec.Workers.Prefer, 1) {
 			fitted.Overrides = append(fitted.Overrides, fmt.Sprint("workers.prefer=", spec.Workers.Min))
 		}
@@ -60,7 +57,7 @@ func (c *Conn) fitToLaunch(ctx context.Context, given *jobfile.Job, request *pb.
 			"fewer workers would train a different model", spec.Workers.Min, display.Plural(workers, "worker"))
 		return nil, usererr.Usage(usererr.Hint(err, "start more machines, or use "+remedy.Set("workers.min", workers)))
 	}
-	return fitRequest(ctx, given, request, spec.Workers.Min, c.on.Log)
+	return fitRequest(ctx, given, request, spec.Workers.Min)
 }
 
 // FindInterrupted returns the id of the unfinished job that a request would continue inside `lockstep run`, or "" if
@@ -75,40 +72,6 @@ func (c *Conn) FindInterrupted(ctx context.Context, spec *job.Spec, request *pb.
 	}
 	answer, err := c.on.Send.Submit(ctx, c.Client, spec, request, c.on.Log)
 	return answer.GetJobId(), err
-}
-
-// keepEarlierDefaults handles a command whose interrupted launch ran an older release. Newer defaults could make it a
-// different job, which would start from the beginning. If the job has a checkpoint under that release's defaults,
-// keepEarlierDefaults therefore makes the file use them.
-func (t *Target) keepEarlierDefaults(ctx context.Context, f *jobfile.File) {
-	if t.Launch == nil || t.Attach != AttachCancelled || len(t.Launch.EarlierReleases) == 0 {
-		return
-	}
-	// A job that states its version, or leaves nothing to the defaults, is the same in every release.
-	written, _, err := f.Decode()
-	if err != nil || written.Has("version") || defaults.Of(resolve.Versioned(written)).Version < defaults.Newest {
-		return
-	}
-
-	for _, release := range t.Launch.EarlierReleases {
-		quiet, older := *t, *f
-		quiet.Log, older.Log = io.Discard, io.Discard
-		older.EarlierRelease = release
-
-		// Ignore the errors. The job may be invalid under the older defaults, and the caller meets any other problem too.
-		var id string
-		if spec, request, err := quiet.Read(ctx, &older); err == nil {
-			_ = quiet.With(ctx, func(ctx context.Context, c *Conn) (err error) {
-				id, err = c.FindInterrupted(ctx, spec, request)
-				return err
-			})
-		}
-		if id != "" {
-			pipe.Notify(t.Log, "release %s began this training, so the job keeps the defaults of that release", release)
-			f.EarlierRelease = release
-			return
-		}
-	}
 }
 
 // reportStepToPython tells a Python script inside `lockstep run` from which step its job continues. The cluster says so

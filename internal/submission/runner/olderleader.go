@@ -3,15 +3,11 @@ package runner
 import (
 	"context"
 	"fmt"
-	"io"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
@@ -19,13 +15,10 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// resolveForOlderLeader resolves the job's defaults locally if the cluster's leader runs an older release that does not
-// know the job's version. It puts the resolved job into the request. The leader runs a resolved job unchanged, so the
-// model has the same hash as on any other cluster.
-func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) error {
-	if request.ValidateOnly {
-		return nil
-	}
+// AdaptToLeader rewrites a request if the cluster's leader runs the previous release, which has other defaults and
+// rejects the field "resolved". If mayResolve is true and the data are on this machine, it resolves the job here.
+// The leader runs a resolved job unchanged, so the model has the same hash as on any other cluster.
+func (c *Conn) AdaptToLeader(ctx context.Context, request *pb.SubmitRequest, mayResolve bool) error {
 	leader := connect.OlderLeader(ctx, c.Nodes)
 	if leader == nil {
 		return nil
@@ -33,39 +26,55 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	if err := checkConsecutive(leader); err != nil {
 		return usererr.Usage(err)
 	}
-	if defaults.Of(spec).Version != defaults.Newest {
-		return nil
-	}
-
-	// Resolving needs the data. If the job will use the cluster's own files, only the leader can resolve it.
-	if _, err := spec.Data.FilesBelow(ctx, request.DataRoot); err != nil || spec.Data.Name != "" || c.on.Send == "never" {
-		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: the leader %s runs lockstep %s, so the job may get the defaults of that "+
-			"older release and train a different model. To get the defaults of version %s, upgrade all coordinators",
-			leader.GetId(), leader.GetVersion(), defaults.Newest.Release()))
-		return nil
-	}
-
-	submitted, err := c.on.Reader.Decode(request.FileName, request.JobYaml, request.Overrides)
+	spec, err := c.on.Reader.Decode(request.FileName, request.JobYaml, request.Overrides)
 	if err != nil {
 		return usererr.Usage(err)
 	}
-	reading, end := display.Reading(ctx, c.on.Log)
-	given := jobfile.Job{Spec: submitted, Root: request.DataRoot}
-	j, err := given.Resolve(reading)
-	end()
-	if err != nil {
-		return err
-	}
-	// The leader would only complain of an unknown field, which the user has never written.
-	if j.FeatureLevel() == buildinfo.FeatureLevel {
-		return usererr.Usage(fmt.Errorf("this job needs features of lockstep %s, but the leading coordinator %s runs %s. "+
-			"Upgrade all coordinators and workers, or get the defaults of the older release with %s",
-			buildinfo.Number, leader.GetId(), leader.GetVersion(), remedy.Set("version", (defaults.Newest-1).Release())))
+
+	given, level := &jobfile.Job{Spec: spec, Root: request.DataRoot}, spec.FeatureLevel()
+	switch {
+	case defaults.Of(spec).Resolved:
+		request.JobYaml, request.Overrides = spec.Text(), nil
+	case !mayResolve || !c.hasData(ctx, given):
+		c.askForOlderDefaults(request, spec, leader)
+	default:
+		reading, end := display.Reading(ctx, c.on.Log)
+		j, err := given.Resolve(reading)
+		end()
+		if err != nil {
+			return err
+		}
+		useResolved(request, given)
+		level = j.FeatureLevel()
 	}
 
-	printChoices(c.on.Log, spec, j)
-	request.JobYaml, request.Overrides = resolve.Text(j.Spec), nil
+	// The leader would only complain of an unknown field, which the user has never written.
+	if level == buildinfo.FeatureLevel {
+		return usererr.Usage(fmt.Errorf("this job needs features of lockstep %s, but the leading coordinator %s runs %s. "+
+			"Upgrade the coordinators, and the workers that should train the job; `lockstep nodes` lists the release of each machine",
+			buildinfo.Number, leader.GetId(), leader.GetVersion()))
+	}
+	c.printChoices(given.Resolved)
 	return nil
+}
+
+// hasData reports whether a job reads files on this machine, rather than the cluster's own.
+func (c *Conn) hasData(ctx context.Context, given *jobfile.Job) bool {
+	_, err := given.Spec.Data.FilesBelow(ctx, given.Root)
+	return err == nil && given.Spec.Data.Name == "" && c.on.Send != "never"
+}
+
+// askForOlderDefaults lets a leader of the previous release resolve a job with its newest defaults. Without the comment,
+// it would give no defaults at all to a job that looks complete.
+func (c *Conn) askForOlderDefaults(request *pb.SubmitRequest, spec *job.Spec, leader *pb.Coordinator) {
+	if defaults.MarkOf(request.JobYaml).Version == 0 {
+		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: the leader %s runs lockstep %s, so the job gets the defaults of that "+
+			"release, and may train a different model. To get today's defaults, upgrade all coordinators", leader.GetId(), leader.GetVersion()))
+	}
+	request.JobYaml = defaults.Mark{Version: defaults.Newest - 1}.AddTo(request.JobYaml)
+	if spec.Has("version") {
+		request.Overrides = append(request.Overrides, defaults.DropVersion)
+	}
 }
 
 // checkConsecutive returns an error if the leader is more than one release behind this program. Such a leader could
@@ -79,15 +88,18 @@ func checkConsecutive(leader *pb.Coordinator) error {
 		leader.GetId(), leader.GetVersion(), buildinfo.Number, buildinfo.Previous)
 }
 
-// printChoices prints the defaults that were chosen when a job was resolved locally. The coordinator cannot report
-// them, because it receives them as explicit settings.
-func printChoices(log io.Writer, given *job.Spec, j *prepare.Job) {
-	for _, note := range defaults.Of(j.Spec).Notes {
-		if !slices.Contains(defaults.Of(given).Notes, note) { // Skip the notes that Target.Read has already printed.
-			display.Warn(log, "warning: "+note)
-		}
+// printChoices prints what was chosen for a job that has been resolved for an older leader, which ignores the notes in
+// the request. j may be nil.
+func (c *Conn) printChoices(j *prepare.Job) {
+	if j == nil {
+		return
 	}
-	if note := j.PrecisionNote(); note != "" {
-		fmt.Fprintln(log, note)
+	for _, note := range defaults.Of(j.Spec).Notes {
+		display.Warn(c.on.Log, "warning: "+note)
+	}
+	for _, note := range []string{j.PrecisionNote(), j.ScaleNote()} {
+		if note != "" {
+			fmt.Fprintln(c.on.Log, note)
+		}
 	}
 }

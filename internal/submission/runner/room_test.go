@@ -30,8 +30,8 @@ func TestManyImagesWithoutPreshuffleGetAWarning(t *testing.T) {
 		"loss: cross_entropy\noptimizer: sgd\nglobal_batch: 256\nlanes: 4\nepochs: 1\n"
 
 	for set, want := range map[string]bool{
-		"": true, "version=0.8": true, "version=0.9 preshuffle=false": true,
-		"version=0.9": false, "model=auto": false, "preshuffle=true": false, "shuffle=none": false, "data.size=32": false, "lanes=256": false,
+		"resolved=true": true, "preshuffle=false": true,
+		"": false, "model=auto": false, "preshuffle=true": false, "shuffle=none": false, "resolved=true data.size=32": false, "resolved=true lanes=256": false,
 	} {
 		spec, err := job.Reader{}.Decode("job.yaml", []byte(text), strings.Fields(set))
 		if err != nil {
@@ -118,7 +118,7 @@ func checkCounts(t *testing.T, coordinator fullCoordinator) {
 		"{format: images, train: 1.tar, size: 224}": `(?s)preshuffle=true.*no room for 8000 images`,
 		"{format: csv, train: t.csv, target: y}":    `no room for 0 images and 239\d{4} bytes`,
 	} {
-		text := "name: a\ndata: " + data + "\nmodel: [flatten, dense]\nloss: mse\noptimizer: sgd\nglobal_batch: 256\nlanes: 4\nepochs: 1\n"
+		text := "name: a\nresolved: true\ndata: " + data + "\nmodel: [flatten, dense]\nloss: mse\noptimizer: sgd\nglobal_batch: 256\nlanes: 4\nepochs: 1\n"
 		spec, err := job.Reader{}.Decode("job.yaml", []byte(text), nil)
 		if err != nil {
 			t.Fatal(err)

@@ -7,9 +7,11 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
@@ -20,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/search"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/submission/estimate"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
@@ -94,12 +97,20 @@ func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.Subm
 // ReadToTrain is like [Target.Read], for commands that train a job once instead of tuning it. It warns if the job file
 // has a search section that is dropped before submission, because the coordinator then cannot warn about it.
 func (t *Target) ReadToTrain(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.SubmitRequest, error) {
-	t.keepEarlierDefaults(ctx, f)
 	spec, request, err := t.Read(ctx, f)
+	if err != nil {
+		return nil, nil, err
+	}
 	if f.SearchDropped {
 		fmt.Fprintln(t.Log, "lockstep:", search.Unsearched)
 	}
-	return spec, request, err
+
+	// Tell the cluster what the user asked for, so that it recognizes this command even when its defaults have changed.
+	if t.Remote && t.Attach != AttachNever {
+		t.expansion.Digest = f.CallDigest()
+		request.WrittenYaml = []byte(pathscope.Redact(string(f.Written.Text())))
+	}
+	return spec, request, nil
 }
 
 // Size chooses the number of workers and threads of a temporary cluster for the job, and prints advice if a lower
@@ -124,6 +135,7 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, given *jobfile.Job) 
 	default:
 		// Ignore the error: the coordinator reports it when the job is submitted.
 		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes)
+		given.Resolved = cmp.Or(given.Resolved, j)
 	}
 	if t.Launch == nil {
 		if err := t.CountWorkers(spec, root, j); err != nil {
@@ -133,7 +145,7 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, given *jobfile.Job) 
 
 	// The initial weights may have been too large to read. The advice on precision needs only the data.
 	if j == nil && spec.Start.Weights != "" {
-		j, _ = resolveSmall(ctx, spec, root, maxSizingBytes)
+		j, _ = resolveSmall(ctx, given, maxSizingBytes)
 	}
 	if j != nil {
 		if advice := estimate.Precision(j, t.Local.Workers); advice != "" {
@@ -242,8 +254,11 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 // QueueJob is like [Conn.Queue], for a job that the command may have resolved already.
 func (c *Conn) QueueJob(ctx context.Context, given *jobfile.Job, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	spec := given.Spec
+	if given.Resolved != nil {
+		useResolved(request, given)
+	}
 	if c.Local != nil {
-		request, err := fitRequest(ctx, given, request, c.on.Local.Workers, c.on.Log)
+		request, err := fitRequest(ctx, given, request, c.on.Local.Workers)
 		if err != nil {
 			return nil, err
 		}
@@ -251,7 +266,7 @@ func (c *Conn) QueueJob(ctx context.Context, given *jobfile.Job, request *pb.Sub
 		return submitJob(ctx, c.Client, request, c.on.Log)
 	}
 
-	if err := c.resolveForOlderLeader(ctx, spec, request); err != nil {
+	if err := c.AdaptToLeader(ctx, request, !request.ValidateOnly); err != nil {
 		return nil, err
 	}
 	if c.on.Launch != nil {
@@ -277,6 +292,28 @@ func (c *Conn) QueueJob(ctx context.Context, given *jobfile.Job, request *pb.Sub
 		c.HoldResult(answer.JobId)
 	}
 	return answer, err
+}
+
+// useResolved puts a job that the command has resolved into its request, so that the coordinator does not resolve it
+// again. The request also gets the notes on what was chosen, which the coordinator cannot tell from the job.
+func useResolved(request *pb.SubmitRequest, given *jobfile.Job) {
+	if search.HasSearch(request.JobYaml) {
+		request.Notes = append(request.Notes, search.Unsearched)
+	}
+	printed := slices.Clone(request.Notes)
+	for _, note := range defaults.Of(given.Spec).Notes { // Target.Read has printed these.
+		printed = append(printed, "warning: "+note)
+	}
+	for _, note := range given.Resolved.Notes() {
+		if !slices.Contains(printed, note) {
+			request.Notes = append(request.Notes, note)
+		}
+	}
+
+	if len(request.AppliedOverrides) == 0 {
+		request.AppliedOverrides = request.Overrides
+	}
+	request.JobYaml, request.Overrides = given.Resolved.Spec.Text(), nil
 }
 
 // reportStalePlan warns if a new job with "machines: all" reuses the machine settings that were chosen for an earlier

@@ -13,7 +13,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
@@ -34,23 +33,22 @@ const (
 
 // fitRequest returns a copy of the request whose job requires no more than the given number of workers, and no worker
 // labels. The adjusted job trains the same model.
-func fitRequest(ctx context.Context, given *jobfile.Job, r *pb.SubmitRequest, workers int, log io.Writer) (*pb.SubmitRequest, error) {
+func fitRequest(ctx context.Context, given *jobfile.Job, r *pb.SubmitRequest, workers int) (*pb.SubmitRequest, error) {
 	spec, fitted := given.Spec, proto.CloneOf(r)
+	// Resolve the job before lowering workers.min, because the default number of lanes (slices of the batch) depends on
+	// the original value.
+	if spec.Workers.Min > workers && (spec.Scale != nil || !spec.Has("lanes") && (len(spec.Pretrained) > 0 || spec.Auto != nil)) {
+		if _, err := given.Resolve(ctx); err != nil {
+			return nil, err
+		}
+		useResolved(fitted, given)
+	}
+
 	if spec.Workers.Labels != "" { // Drop the label requirement. The workers run on this machine, which has the data anyway.
 		fitted.Overrides = append(fitted.Overrides, "workers.labels=null")
 	}
 	if spec.Workers.Min <= workers {
 		return fitted, nil
-	}
-	// Resolve the job before lowering workers.min, because the default number of lanes (slices of the batch) depends on
-	// the original value.
-	if spec.Scale != nil || !spec.Has("lanes") && (len(spec.Pretrained) > 0 || spec.Auto != nil) {
-		j, err := given.Resolve(ctx)
-		if err != nil {
-			return nil, err
-		}
-		printChoices(log, spec, j)
-		fitted.JobYaml, fitted.Overrides = resolve.Text(j.Spec), []string{"workers.labels=null"}
 	}
 	fitted.Overrides = append(fitted.Overrides, fmt.Sprint("workers.min=", workers))
 	return fitted, nil

@@ -82,14 +82,13 @@ func prepareSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int
 }
 
 // resolveSmall is like prepareSmall, but does not read the initial weights, so only the data counts toward maxBytes.
-func resolveSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int64) (_ *prepare.Job, err error) {
+func resolveSmall(ctx context.Context, given *jobfile.Job, maxBytes int64) (_ *prepare.Job, err error) {
 	defer panics.Catch(&err)
-	onlyData := *spec
+	onlyData := *given.Spec
 	onlyData.Start.Weights = ""
-	if !filesWithin(ctx, &onlyData, root, maxBytes) {
+	if !filesWithin(ctx, &onlyData, given.Root, maxBytes) {
 		return nil, nil
 	}
-	given := jobfile.Job{Spec: spec, Root: root}
 	return given.Resolve(ctx)
 }
 

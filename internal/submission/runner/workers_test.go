@@ -200,7 +200,7 @@ lanes: 1
 	}
 
 	for limit, want := range map[int]bool{len(data): true, len(data) - 1: false} {
-		if j, err := resolveSmall(t.Context(), spec, root, int64(limit)); err != nil || (j != nil) != want {
+		if j, err := resolveSmall(t.Context(), &jobfile.Job{Spec: spec, Root: root}, int64(limit)); err != nil || (j != nil) != want {
 			t.Errorf("a limit of %d bytes: resolved %t, %v", limit, j != nil, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
@@ -111,7 +112,7 @@ func (a *AutoJob) SetZones() {
 			zones[c.Name] = "none"
 		}
 	}
-	if len(zones) == 0 || !a.Defaults().RecordsZones || !a.MayUseNewFields() || a.Start.Weights != "" {
+	if len(zones) == 0 || !a.MayUseNewFields() || a.Start.Weights != "" {
 		return
 	}
 
@@ -136,7 +137,7 @@ func HeldOutFraction(usual float64, records int) float64 {
 // withSplits returns the job's data section with random test and validation splits added where they are missing. It
 // also returns the approximate number of records that remain for training.
 func (a *AutoJob) withSplits(records int, classes bool) (dataset.Spec, int) {
-	t, data := a.Defaults(), a.Data
+	data := a.Data
 	records = max(records-a.marked, 1)
 	holdOut := func(split *dataset.Files, fraction float64, stratify bool) {
 		if split.IsZero() {
@@ -148,9 +149,9 @@ func (a *AutoJob) withSplits(records int, classes bool) (dataset.Spec, int) {
 		}
 		records -= int(float64(records) * fraction)
 	}
-	holdOut(&data.Test, t.TestFraction, classes && mayStratifyTest(data))
+	holdOut(&data.Test, defaults.TestFraction, classes && mayStratifyTest(data))
 	if records >= MinValidated || !data.Validation.IsZero() {
-		holdOut(&data.Validation, t.ValidationFraction, classes && a.mayStratifyValidation())
+		holdOut(&data.Validation, defaults.ValidationFraction, classes && a.mayStratifyValidation())
 	}
 	return data, max(records, 1)
 }
@@ -158,7 +159,7 @@ func (a *AutoJob) withSplits(records int, classes bool) (dataset.Spec, int) {
 func mayStratifyTest(data dataset.Spec) bool { return data.Validation.Group+data.Validation.Time == "" }
 
 func (a *AutoJob) mayStratifyValidation() bool {
-	if !a.Defaults().StratifiesValidation || a.Data.Test.Group+a.Data.Test.Time != "" || a.Data.Splitter == 1 {
+	if a.Data.Test.Group+a.Data.Test.Time != "" || a.Data.Splitter == 1 {
 		return false
 	}
 
@@ -205,9 +206,9 @@ func Review(ctx context.Context, spec *job.Spec, root string, t *profile.Table) 
 	classes := len(o.Targets) < 2 && target.Type == profile.Category
 
 	a := &AutoJob{Draft: Draft{Spec: spec}, Root: root}
-	// Test only the columns that look like identifiers if the job has an older version of the defaults, or if it
-	// continues a model, whose weights need all of their inputs.
-	if !a.Defaults().TestsAllColumns || spec.Start.Weights != "" {
+	// Test only the columns that look like identifiers if the job continues a model, whose weights need all of their
+	// inputs.
+	if spec.Start.Weights != "" {
 		data, _ := a.withSplits(records, classes)
 		return dataset.ReviewIdentifiers(ctx, data, root, t)
 	}
@@ -219,16 +220,7 @@ func Review(ctx context.Context, spec *job.Spec, root string, t *profile.Table) 
 	data := a.Data // Decoding drops stratify from a job with "model: auto", so restore it from the job's text.
 	data.Test.Stratify = a.Value("data.test.stratify") == true
 	data.Validation.Stratify = a.Value("data.validation.stratify") == true
-	// With a text encoder, do not keep doubtful columns as texts. A column of names would cost an extra pass of the
-	// encoder, or break up a pair of texts.
-	encodes := spec.Auto != nil && spec.Auto.TextEncoder != ""
-	if a.Defaults().KeepsRepeatedPhrases && !encodes {
-		return dataset.ReviewPhrases(ctx, data, root, t)
-	}
-	if a.Defaults().RegularizesTexts && !encodes {
-		return dataset.ReviewInputs(ctx, data, root, t)
-	}
-	return dataset.ReviewColumns(ctx, data, root, t, encodes)
+	return dataset.ReviewInputs(ctx, data, root, t, spec.Auto != nil && spec.Auto.TextEncoder != "")
 }
 
 // MaxWarmup is the largest fraction of the steps that a default warm-up may take. It shortens the warm-up if the user
@@ -310,15 +302,11 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 
 	if a.Sets("data.validation") && !t.LastEpoch {
 		patience, why := max(epochs/3, 3), "a third of the epochs, and at least 3"
-		if t.Muon && a.Defaults().FinishesHeldRates {
+		if t.Muon {
 			patience, why = epochs, "keeps the best of all epochs, since evaluations are erratic until the rate falls"
 		}
 		a.SetWhole("early_stop", object{"patience": patience})
 		a.Because("early_stop", "%s", why)
-	}
-	if !a.Defaults().SavesByTime {
-		a.SetWhole("checkpoint", object{"every": max(stepsPerEpoch, 500)})
-		a.Because("checkpoint", "once in an epoch, but at most once in 500 steps")
 	}
 }
 

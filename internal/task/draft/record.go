@@ -12,10 +12,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Defaults returns the table of default settings that applies to the job. Defaults are versioned, and the job
-// determines which version it gets.
-func (d *Draft) Defaults() defaults.Table { return defaults.Of(d.Spec).Version.Table() }
-
 // Because records why the draft chose the settings at or below a path in the job file. `lockstep validate --explain`
 // shows this reason. Settings without a reason of their own get the general reason of the current stage of resolving
 // the job.
@@ -59,7 +55,7 @@ func (d *Draft) SetWhole(path string, fields object) {
 func (d *Draft) NoteReplaced(path string, usual any) {
 	fields, _ := usual.(object)
 	own, _ := d.Value(path).(object)
-	if !d.Has(path) || defaults.Of(d.Spec).Resolved {
+	if !d.Has(path) {
 		return
 	}
 
@@ -94,7 +90,7 @@ func (d *Draft) NoteReplaced(path string, usual any) {
 	}
 }
 
-// WithRecord returns a copy of the job with a new defaults.Record, which holds the version of the job's defaults and
+// WithRecord returns a copy of the job with a new defaults.Record, which says whether the job is resolved, and holds
 // the origin of each setting.
 func WithRecord(spec *job.Spec, r defaults.Record) *job.Spec {
 	// This cannot fail, because the defaults.Record is not an ordinary job field and is not validated.

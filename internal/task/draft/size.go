@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -19,7 +18,6 @@ type sizer struct {
 	steps func(Size, int) int
 
 	maxLanes int
-	table    defaults.Table
 }
 
 // named holds the settings that the user has specified explicitly, and that affect the choice of the batch size and the
@@ -32,7 +30,7 @@ type named struct {
 // setSize sets the defaults for global_batch and lanes, so that they contradict none of the limits in the job's workers
 // section.
 func (d *Draft) setSize(s sizer) Size {
-	s.maxLanes, s.table = d.laneLimit(s.Sizing), d.Defaults()
+	s.maxLanes = d.laneLimit(s.Sizing)
 	if TrainsBatchNorm(d.Spec) {
 		s.MaxBatch = s.Batch // Do not grow the batch: with batch_norm, a single worker would need memory for all of it.
 	}
@@ -90,9 +88,6 @@ func (d *Draft) noteLimits(s, unlimited Size) {
 // specified is treated as unspecified if it equals the default that the job would get anyway. Restating a default
 // therefore changes nothing else.
 func (s sizer) choose(n named) Size {
-	if !s.table.SizesAsIfUnnamed {
-		return s.size(n)
-	}
 	for _, batch := range []int{0, n.batch} {
 		for _, lanes := range []int{0, n.lanes} {
 			for _, epochs := range []int{0, n.epochs} {
@@ -126,7 +121,7 @@ func (s sizer) size(n named) Size {
 		got.Usual = max(min(batch, max(lanes*lane, s.Batch), s.records), min(lanes, wanted))
 		got.Batch = widen(got.Usual, lanes, wanted, s.records)
 		got.RateFactor = s.rateFactor(got.Batch)
-	case s.table.SizesAsIfUnnamed:
+	default:
 		got.RateFactor = s.rateFactor(min(n.batch, batch, s.records))
 	}
 

@@ -55,7 +55,7 @@ func (d *Draft) ObeyColumn(c dataset.SplitColumn, isOpen func(path string) bool)
 // determines the target. It returns the name of that column, or "". data must have the table's column types.
 func (d *Draft) GroupEntities(ctx context.Context, data dataset.Spec, root string) string {
 	split := d.RandomSplit()
-	if split == "" || d.Has("data.test.group") || d.Has("data.validation.group") || !d.Defaults().KeepsRelatedRows {
+	if split == "" || d.Has("data.test.group") || d.Has("data.validation.group") {
 		return ""
 	}
 	column := dataset.FindEntityColumn(ctx, data, root)
@@ -76,7 +76,7 @@ func (a *AutoJob) SplitTable(ctx context.Context, targets []profile.Column) erro
 
 	// A user who specifies how to draw the test rows has decided against a split column.
 	ownDraw := a.Has("data.test") && a.Data.Test.Path+a.Data.Test.Column == ""
-	if a.Defaults().ObeysSplitColumn && !ownDraw {
+	if !ownDraw {
 		column := dataset.FindSplitColumn(ctx, data, a.Root)
 		a.marked = a.ObeyColumn(column, func(path string) bool { return !a.Has(path) })
 		if a.Data.Test.Column != "" { // The user or a cross-validation has already chosen the column.
@@ -91,7 +91,7 @@ func (a *AutoJob) SplitTable(ctx context.Context, targets []profile.Column) erro
 	if a.Start.Weights != "" {
 		return a.inheritSplits(records)
 	}
-	if !a.Defaults().KeepsRelatedRows || dataset.FindEntityColumn(ctx, data, a.Root) == "" {
+	if dataset.FindEntityColumn(ctx, data, a.Root) == "" {
 		return nil
 	}
 	a.SetSplits(records, len(targets) == 1 && targets[0].Type == profile.Category)
@@ -123,7 +123,7 @@ func (a *AutoJob) applyAndIgnore(name, reason string) error {
 func (a *AutoJob) inheritSplits(records int) error {
 	old, _ := startmodel.Read(a.Spec, a.Root) // Ignore the error: it is reported later, when the weights are loaded.
 	ownRule := a.Has("data.test") && a.Data.Test.Path == "" || a.Has("data.validation") && a.Data.Validation.Path == ""
-	if !a.Defaults().TestsUnseenRows || old.Training == nil || ownRule || int64(records) < old.Splits[shard.Train].Records {
+	if old.Training == nil || ownRule || int64(records) < old.Splits[shard.Train].Records {
 		return nil
 	}
 

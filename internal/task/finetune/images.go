@@ -45,7 +45,7 @@ func imageData(p *Pinner, e *Entry) error {
 		return fmt.Errorf("%s: %w", e.Model, err)
 	}
 	// The published preprocessing would still cut a margin off the stretched image.
-	if images.Stretch && p.Defaults().KeepsWholeImages && p.Start.Weights == "" && cmp.Or(images.CropPct, 1) == 1 {
+	if images.Stretch && p.Start.Weights == "" && cmp.Or(images.CropPct, 1) == 1 {
 		fields["crop_pct"] = 1.0
 		delete(fields, "crop_rounding")
 	}

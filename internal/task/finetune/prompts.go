@@ -57,7 +57,7 @@ func flow(prompts map[string]string) string {
 // those that it is known to need. It returns nil if there are none, or if the training texts already begin with them.
 func (p *Pinner) choosePrompts(ctx context.Context, e *Entry) map[string]string {
 	known := KnownPrompts(e.Model)
-	isOpen := p.Defaults().KnowsPrompts && p.Start.Weights == "" && !p.Has("data.prompts")
+	isOpen := p.Start.Weights == "" && !p.Has("data.prompts")
 	if e.Folder.Prompts != nil || known == nil || e.Options.Pooling == "" || !isOpen {
 		return e.Folder.Prompts
 	}

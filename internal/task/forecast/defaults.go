@@ -253,8 +253,8 @@ func (f *forecaster) setWindow(first, last, rows int) {
 	if !f.classes {
 		f.SetAll("data", object{"scaling": "window", "season": season})
 		f.Because("data.season", "the period found in the targets of the training rows; 1 if they have none")
-		// A job file of version 0.11 or older gets exponential smoothing only if it sets model.auto.one_line, because
-		// its exported ONNX model must keep reading only the window of past values.
+		// A job with "one_line: false" gets no exponential smoothing, so that its exported ONNX model reads only the window
+		// of past values.
 		if f.Auto.OneLine && last-first < maxSmoothed {
 			f.Set("data.smoothing", true)
 		}

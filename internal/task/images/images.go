@@ -76,7 +76,7 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 // checkClasses refuses a training folder whose subfolders are splits instead of classes, as a command without a job
 // file does. A job that sets data.train.under has confirmed where its classes are.
 func checkClasses(ctx context.Context, a *draft.AutoJob) error {
-	if !a.Defaults().UnifiesAutoJobs || a.Data.Train.Under != "" {
+	if a.Data.Train.Under != "" {
 		return nil
 	}
 

@@ -10,6 +10,7 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	datarules "github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
 	"github.com/lockstep-ml/lockstep/internal/task"
@@ -66,9 +67,9 @@ func languageOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry)
 // rules that the job may get.
 func holdsChats(ctx context.Context, p *finetune.Pinner) bool {
 	data := p.Data
-	if o, ok := data.Options.(*dataset.Language); ok && p.LeavesRulesOfChatsOpen() {
+	if o, ok := data.Options.(*dataset.Language); ok && !p.Has("data.rules") {
 		newest := *o
-		newest.Rules = int(p.Defaults().DataRules)
+		newest.Rules = int(datarules.Newest)
 		data.Options = &newest
 	}
 	return data.HoldsChats(ctx, p.Root)

@@ -3,6 +3,7 @@ package recommend
 import (
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -21,7 +22,7 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	if a.Auto.TextEncoder+a.Auto.ImageEncoder != "" {
 		return nn.Error{Path: "model", Msg: "a recommender reads only the ids of users and items; remove the text or image encoder"}
 	}
-	a.Set("data.test", object{"fraction": a.Defaults().TestFraction})
+	a.Set("data.test", object{"fraction": defaults.TestFraction})
 	a.SetRefit()
 	if _, err := a.Apply(); err != nil {
 		return err

@@ -47,9 +47,7 @@ func embeddingData(p *finetune.Pinner, e *finetune.Entry) error {
 		inputs = names
 		p.Replace("data.inputs", byInput)
 	}
-	if p.Defaults().NormalForm { // Sort the inputs, so that the job's text is the same as if the user had listed them.
-		slices.Sort(inputs)
-	}
+	slices.Sort(inputs) // The job's text is then the same as if the user had listed them.
 	for _, input := range inputs {
 		if err := p.AddTokenizer(e, input, 1<<16); err != nil {
 			return err

@@ -81,10 +81,7 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 			return err
 		}
 	}
-	if a.Defaults().TestsAllColumns {
-		return a.setTable(a.joinLabels(targets))
-	}
-	return a.ignoreNoise(ctx, func() error { return a.setTable(targets) })
+	return a.setTable(a.joinLabels(targets))
 }
 
 // setTable sets the splits, the column encodings, the model and the training settings, once the column types are final.
@@ -173,7 +170,7 @@ func (a *auto) checkEncoders() error {
 func (a *auto) setCalibration(targets []profile.Column) bool {
 	classifies := len(targets) == 1 && targets[0].Type == profile.Category && a.MinimizesLogLoss()
 	if classifies && (a.Auto.TextEncoder+a.Auto.ImageEncoder != "" || !a.Sets("data.validation")) {
-		if a.Has("calibrate") || !a.Defaults().CalibratesClasses {
+		if a.Has("calibrate") {
 			return a.Calibrate
 		}
 		a.Set("calibrate", true)
@@ -201,7 +198,7 @@ func (a *auto) setMarkers(targets []profile.Column) bool {
 // It reports whether it has changed the job. This applies only to jobs that were created without a job file or set
 // model.auto.one_line, because any other job file must keep its rows and its split.
 func (a *auto) setUnlabeled(ctx context.Context, targets []profile.Column) bool {
-	isOpen := a.IsOneLine() && a.Defaults().ChecksLabels && a.LeavesReadingOpen() && !a.Has("data.skip_unlabeled") && !draft.IsNumericLoss(a.Net.Loss)
+	isOpen := a.IsOneLine() && a.LeavesReadingOpen() && !a.Has("data.skip_unlabeled") && !draft.IsNumericLoss(a.Net.Loss)
 	isUnlabeled := func(t profile.Column) bool {
 		// Read the validation and test files only if their classes could affect whether -1 is taken to mean "no label".
 		mayBe := inventory.HasNoLabel(t.LowClasses, []string{inventory.NoLabel})
@@ -343,7 +340,7 @@ func (a *auto) isCompact() bool {
 			features += min(c.Distinct, profile.MaxOneHot)
 		}
 	}
-	return a.Defaults().SuitsWideTables && a.MayUseNewFields() && a.Start.Weights == "" && 4*features*a.Table.Rows > maxOneHotBytes
+	return a.MayUseNewFields() && a.Start.Weights == "" && 4*features*a.Table.Rows > maxOneHotBytes
 }
 
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)

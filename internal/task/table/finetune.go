@@ -56,9 +56,7 @@ func (a *auto) findTexts() {
 			a.readAsText(c)
 		}
 	}
-	if a.Defaults().ReadsBothTexts {
-		a.findQueries()
-	}
+	a.findQueries()
 }
 
 // queryName matches the usual names of a column of queries.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
@@ -21,7 +20,7 @@ import (
 func claimLabels(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
 	d := &draft.Draft{Spec: spec}
 	table, ok := spec.Data.Options.(*dataset.CSV)
-	if !ok || len(table.Targets) < 2 || !d.Defaults().JoinsLabelColumns || d.Has("outputs") {
+	if !ok || len(table.Targets) < 2 || d.Has("outputs") {
 		return spec, nil
 	}
 
@@ -31,7 +30,7 @@ func claimLabels(ctx context.Context, spec *job.Spec, root string) (*job.Spec, e
 		oldTargets = draft.Texts(old.Job.Value("data.target"))
 	}
 	// Each unit of the start model's head stands for one label, so the columns must be in that model's order.
-	if !slices.Equal(table.Targets, oldTargets) && isPermutation(table.Targets, oldTargets) && isBinary(old.Job) && !defaults.Of(spec).Resolved {
+	if !slices.Equal(table.Targets, oldTargets) && isPermutation(table.Targets, oldTargets) && isBinary(old.Job) {
 		d.Settings = append(d.Settings, old.Job.Copy("data.target"))
 	}
 
@@ -85,7 +84,7 @@ func isIndicator(c *profile.Column) bool {
 
 // hasLabelColumns reports whether each of the targets is one label of a multi-label classification.
 func (a *auto) hasLabelColumns(targets []profile.Column) bool {
-	return len(targets) > 1 && a.Defaults().JoinsLabelColumns && isBinary(a.Spec)
+	return len(targets) > 1 && isBinary(a.Spec)
 }
 
 // acceptTruthValues corrects the profile of labels that are written as True and False. Those count as invalid numbers in

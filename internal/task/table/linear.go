@@ -56,7 +56,7 @@ func (n *tableNet) setLinear(inputs map[string][]string, targets []profile.Colum
 
 	t.Optimizer = object{"lr": rounded(rate), "weight_decay": 0}
 	n.SetTraining(t, n.records)
-	if n.Defaults().RaisesBiasRate && len(targets) == 1 && targets[0].Task == profile.Multilabel {
+	if len(targets) == 1 && targets[0].Task == profile.Multilabel {
 		n.raiseBiasRate(draft.Number(t.Optimizer["lr"]))
 	}
 }

@@ -246,7 +246,7 @@ func autoObjective(target profile.Task, given string) (loss string, metrics list
 // and ROC AUC both flatter a model of a rare class. Models that score texts are usually compared by rank correlation.
 func (n *tableNet) rankMetrics(targets []profile.Column) list {
 	switch t := targets[0]; {
-	case len(targets) > 1 || !n.Defaults().ReportsRankMetrics:
+	case len(targets) > 1:
 	case t.Task == profile.Binary && len(t.Examples) == 2 && 4*t.Examples[1].Count < t.Examples[0].Count:
 		return list{"average_precision"}
 	case t.Type == profile.Number && n.Auto.Finetune != "":

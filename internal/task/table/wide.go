@@ -29,7 +29,7 @@ func (a *auto) otherType() string {
 	switch {
 	case a.Has("data.other_columns"):
 		return typeOfOthers(a.Spec)
-	case !a.Defaults().SuitsWideTables || !a.MayUseNewFields() || a.Has("data.inputs") || a.Auto.Finetune != "":
+	case !a.MayUseNewFields() || a.Has("data.inputs") || a.Auto.Finetune != "":
 		return ""
 	case a.start != nil && a.start.Has("data.other_columns"):
 		return typeOfOthers(a.start)

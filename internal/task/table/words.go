@@ -43,7 +43,7 @@ func (n *tableNet) addText(input, vector string, c *profile.Column) {
 	n.features += wordDim
 	n.Set("data.length", 256)
 	embedding := object{"dim": wordDim, "deviation": 0.01, "from": input}
-	if n.Defaults().RegularizesTexts && !n.mayGroupWords() {
+	if !n.mayGroupWords() {
 		embedding["lr_factor"] = draft.SlowWords
 	}
 	if !n.addsNoise() {
@@ -70,10 +70,7 @@ type embeddedText struct {
 // layers, and tensors are named after those numbers. The choice must therefore agree with the model that the job
 // continues, and must not break the patterns of the job's own parameter groups.
 func (n *tableNet) addsNoise() bool {
-	switch {
-	case !n.Defaults().RegularizesTexts:
-		return false
-	case n.Start.Weights != "":
+	if n.Start.Weights != "" {
 		return n.start != nil && slices.ContainsFunc(n.start.Net.Model, embedsWords)
 	}
 	return !n.Has("groups") || len(draft.WordGroups(n.Spec)) > 0

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
@@ -94,7 +95,7 @@ func complete(_ context.Context, a *draft.AutoJob) error {
 			"pretrained text encoder, without an image encoder. Set the model to one such as hf://google-bert/bert-base-cased" +
 			remedy.OnCommandLine("name it with --model")}
 	}
-	a.Set("data.test", object{"fraction": a.Defaults().TestFraction})
+	a.Set("data.test", object{"fraction": defaults.TestFraction})
 	a.Replace("model", []any{object{"pretrained": object{"model": a.Auto.TextEncoder}}})
 	return nil
 }

@@ -115,18 +115,18 @@ func TestRelaunchContinuesATrial(t *testing.T) {
 func TestLaunchOfReleasedProgramContinues(t *testing.T) {
 	tier.From(t, tier.CI)
 	for release, commit := range map[string]string{"0.11": "14712e2", "0.12": "7d40e9a"} {
-		t.Run(release, func(t *testing.T) { continueLaunch(t, release, commit) })
+		t.Run(release, func(t *testing.T) { continueLaunch(t, commit) })
 	}
 }
 
-func continueLaunch(t *testing.T, release, commit string) {
+func continueLaunch(t *testing.T, commit string) {
 	archive, err := zip.OpenReader("testdata/launches/" + commit + ".zip")
 	noError(t, err)
 	s := newSite(t)
 	noError(t, errors.Join(os.Remove(s.path("job.yaml")), os.Remove(s.path("rows.csv")), os.CopyFS(s.dir, archive), archive.Close()))
 
 	line := append([]string{"run", "--"}, strings.Fields(readFile(t, s.path("command")))...)
-	s.startRank(nil, line...).ends(0, "release "+release+" began this training", continues)
+	s.startRank(nil, line...).ends(0, continues)
 	if got := fmt.Sprintf("%x\n", sha256.Sum256([]byte(readFile(t, s.path("got.safetensors"))))); got != readFile(t, s.path("want")) {
 		t.Errorf("the model has the hash %s, which is not that of an uninterrupted training", got)
 	}

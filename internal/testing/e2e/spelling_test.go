@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
-	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // TestSpellingAndHashes swaps two flags of a new job, and of a complete one without and with the field version.
@@ -34,8 +33,8 @@ func TestSpellingAndHashes(t *testing.T) {
 	)
 
 	for _, c := range []struct{ job, runs, want string }{
-		{"job.yaml", "none", "differ only in order"},
-		{"job.yaml --set version=0.9", "none", "the files are identical"},
+		{"job.yaml --set resolved=true", "none", "differ only in order"},
+		{"job.yaml", "none", "the files are identical"},
 		{"train.csv --target label", "runs", "the files are identical"},
 	} {
 		expect(train+c.job+" --set epochs=1 --set seed=3 --out a.safetensors --runs "+c.runs, 0, "")
@@ -53,29 +52,4 @@ func TestSpellingAndHashes(t *testing.T) {
 	expect(compare+" --json", 0, `"identical":true`)
 	expect(train+"kept.yaml --set seed=0 --out b.safetensors --runs none", 0, "")
 	expect(compare, 1, "seed: 3 and (not set)")
-}
-
-func TestCallAttachesToItsJobOfAnEarlierVersion(t *testing.T) {
-	tier.From(t, tier.CI)
-	t.Parallel()
-	c, dir := newCluster(t, 1, 0), t.TempDir()
-	noError(t, os.WriteFile(filepath.Join(dir, "train.csv"), labelled(0, 200, -1), 0o644))
-	submit := func(overrides ...string) string {
-		answer, err := c.client.Submit(c.context(), &pb.SubmitRequest{JobYaml: []byte("name: a\ndata: {train: train.csv, target: label}\n"),
-			Overrides: overrides, DataRoot: dir, AttachKey: "key"})
-		noError(t, err)
-		return answer.GetJobId()
-	}
-
-	// Version 0.12 holds out other records by default, which gives a different model.
-	const sameSplit = "data.splitter=2"
-	first := submit("version=0.8")
-	for _, overrides := range [][]string{{sameSplit, "seed=1"}, nil} {
-		if submit(overrides...) == first {
-			t.Errorf("a call with the overrides %q got the job %s, which trains a different model", overrides, first)
-		}
-	}
-	if repeated := submit(sameSplit); repeated != first {
-		t.Errorf("the call with the same settings got %s, want %s", repeated, first)
-	}
 }

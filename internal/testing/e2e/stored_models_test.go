@@ -72,13 +72,13 @@ func TestOldRulesSurviveContinuingAndExporting(t *testing.T) {
 	s.predictsLike(t, "continued.safetensors", "parquet-typed.parquet.json")
 }
 
-// The same job still gives the files of releases 0.4 to 0.6, in every byte but the edition that they name.
+// Marked as resolved, the same job still gives the files of releases 0.4 to 0.6, in every byte but the edition that they name.
 func TestJobsKeepTheWeightsOfTheLastRelease(t *testing.T) {
 	tier.From(t, tier.CI)
 	for commit, editionText := range map[string]string{"3f1003a": "6", "609a4b5": "7", "a4b5eab": "8"} {
 		s := unpackModels(t, commit)
 		s.repeat(t, strings.Fields("verify parquet.safetensors --data-only --set data.train=typed.parquet"))
-		s.repeat(t, strings.Fields("train parquet.yaml --workers 1 --out new.safetensors"))
+		s.repeat(t, strings.Fields("train parquet.yaml --set resolved=true --workers 1 --out new.safetensors"))
 		const key = `\"edition\":`
 		then, now := readFile(t, s.path("parquet.safetensors")), readFile(t, s.path("new.safetensors"))
 		if strings.Replace(then, key+editionText, key+strconv.Itoa(edition.First), 1) != now {

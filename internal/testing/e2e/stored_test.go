@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -83,9 +84,8 @@ func TestReleasedDataOpens(t *testing.T) {
 			}
 			t.Run("one-line train", s.oneLineTrain)
 			t.Run("one-line jobs", s.oneLineJobs)
-			t.Run("automatic search", s.automaticSearch)
 			for name, source := range inTier(commit, map[string]string{"automatic search in the log": "c1", "automatic search in the backup": "backup"}) {
-				t.Run(name, func(t *testing.T) { s.automaticClusterSearch(t, source) })
+				t.Run(name, func(t *testing.T) { s.automaticClusterSearch(t, source, commit != "1c41e24") })
 			}
 			t.Run("fed train", s.fedTrain)
 			t.Run("fed job", s.fedClusterJob)
@@ -215,12 +215,22 @@ func (s stored) runs(t *testing.T) {
 	}
 }
 
-// search adds a third trial to the two that the release ran. Of these, only one that would win is
-// trained again.
+// search repeats a search of which the release ran two trials, but kept no runs. Its resolved job is therefore lost, so
+// the trials must be kept and reported, and a new study must begin.
 func (s stored) search(t *testing.T) {
-	out := lockstep(t, "tune", s.path("data/search.yaml"), "--workers", "1", "--trials", "3", "--runs", t.TempDir())
-	if strings.Contains(out, "trial 1/3") || !strings.Contains(out, "trial 3/3") {
-		t.Errorf("want the third trial and not the first, which is the worst:\n%s", out)
+	study := glob(t, s.path("data/search*.json"))[0]
+	stored := readFile(t, study)
+
+	cmd := exec.CommandContext(t.Context(), program("lockstep"), "tune", s.path("data/search.yaml"), "--workers", "1", "--trials", "1", "--runs", "none")
+	out, err := cmd.CombinedOutput()
+	noError(t, err)
+	for _, want := range []string{`a new study begins`, `\n  trial 2: \d\S+  optimizer\.adam\.lr=`, `trial 1/1`} {
+		if !regexp.MustCompile(want).Match(out) {
+			t.Errorf("the output lacks %q:\n%s", want, out)
+		}
+	}
+	if readFile(t, glob(t, s.path("data/search*.earlier-1.json"))[0]) != stored {
+		t.Error("the release's study was changed")
 	}
 }
 

@@ -1,9 +1,13 @@
 package e2e
 
 import (
+	"archive/zip"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/submission/feed"
+	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -34,19 +39,31 @@ func (s stored) oneLineJobs(t *testing.T) {
 	}
 }
 
-// automaticSearch adds two trials to the two that the release ran.
-func (s stored) automaticSearch(t *testing.T) {
-	runs, best := t.TempDir(), s.path("data/continued.best.yaml")
-	out := lockstep(t, "tune", s.path("data/auto.yaml"), "--workers", "1", "--study", s.path("auto/study.json"), "--runs", runs, "--out", best, "--json")
-	s.compare(t, "want/auto-search.json", out)
-	s.checkTrials(t, lockstep(t, "runs", "--runs", runs, "--json"), 2)
+// TestSearchesOfEarlierReleasesContinue adds two trials to the two of testdata/searches/record.sh, and then a third run
+// of the command adds none. All must have the results and the models of the release's uninterrupted search.
+func TestSearchesOfEarlierReleasesContinue(t *testing.T) {
+	tier.From(t, tier.CI)
+	for _, file := range glob(t, "testdata/searches/*.zip") {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			t.Parallel()
+			s := stored{t.TempDir()}
+			archive, err := zip.OpenReader(file)
+			noError(t, err)
+			noError(t, errors.Join(os.CopyFS(s.dir, archive), archive.Close()))
 
-	for _, file := range []string{best, s.path("data/auto.best.yaml")} {
-		s.compare(t, "want/auto-best.json", lockstep(t, "train", file, "--workers", "1", "--out", s.path("best.safetensors"), "--json"))
+			s.compare(t, "want/auto-search.json", s.repeat(t, strings.Fields("tune job.yaml --workers 1 --runs runs --json")))
+			s.checkTrials(t, s.repeat(t, strings.Fields("runs --runs runs --json")), 5)
+
+			// The study now has its baseline, and needs no runs.
+			s.compare(t, "want/auto-search.json", s.repeat(t, strings.Fields("tune job.yaml --workers 1 --runs none --json")))
+			s.compare(t, "want/auto-best.json", s.repeat(t, strings.Fields("train job.best.yaml --workers 1 --runs none --json")))
+		})
 	}
 }
 
-func (s stored) automaticClusterSearch(t *testing.T, source string) {
+// automaticClusterSearch finishes a search with the release's results. Its models have the release's hashes only if
+// sameHashes is set, because a job of release 0.8 has a hash that depends on the order of its fields.
+func (s stored) automaticClusterSearch(t *testing.T, source string, sameHashes bool) {
 	c := stored{s.path("auto/search")}.cluster(t, source)
 	at := "--coordinators=" + c.addresses[0]
 	if source == "backup" { // which has no data
@@ -54,6 +71,9 @@ func (s stored) automaticClusterSearch(t *testing.T, source string) {
 	}
 
 	s.compare(t, "want/auto-search.json", lockstep(t, "tune", "--attach", "auto-search-1", "--out", s.path("auto/best.yaml"), "--json", at))
+	if !sameHashes {
+		return
+	}
 
 	var trials string
 	for _, match := range regexp.MustCompile(`"id":"(auto-\d+)"`).FindAllStringSubmatch(lockstep(t, "jobs", "--json", at), -1) {
@@ -114,8 +134,10 @@ func (s stored) pendingJob(t *testing.T) {
 		return id != ""
 	})
 
-	c.finish(id)
-	s.compare(t, "want/pending.json", lockstep(t, "jobs", id, "--json", "-c", c.addresses[0]))
+	// The release had not resolved the job yet, so it gets today's defaults. Half of the table is its test set.
+	if records := c.finish(id).GetRecords(); records == 0 || records >= 200000 {
+		t.Errorf("the job trained on %d records", records)
+	}
 }
 
 // fedJob returns the batches of the fed job, which the release left after 15 steps, and its uninterrupted result.

@@ -17,21 +17,13 @@ func TestRollingUpgradeServesBothClients(t *testing.T) {
 	tier.From(t, tier.All)
 	previous, current := previousProgram(t), program("lockstep")
 	oldClient, newClient := newTableClient(t, previous, oneLineJob), newTableClient(t, current, oneLineJob)
-	// The new default split needs upgraded machines, so until then the upgrade guide has users name the old version.
-	earlyClient := newTableClient(t, current, oneLineJob+" --set version=0.11")
 	u := newUpgrade(t, previous)
 	at := "--coordinators=" + strings.Join(u.addresses, ",")
 
-	t.Run("new client, old cluster", func(t *testing.T) {
-		out, err := newClient.command(t, "submit "+oneLineJob, at).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), `version="0.11"`) {
-			t.Errorf("a job with the new defaults is not refused with the remedy: %v\n%s", err, out)
-		}
-		earlyClient.submitJobs(t, at)
-	})
+	t.Run("new client, old cluster", func(t *testing.T) { newClient.submitJobs(t, at) })
 
 	u.restart(current, "c1", "c2", "c3")
-	t.Run("new client, old workers", func(t *testing.T) { earlyClient.submitJobs(t, at) })
+	t.Run("new client, old workers", func(t *testing.T) { newClient.submitJobs(t, at) })
 	t.Run("old client, old workers", func(t *testing.T) { oldClient.submitJobs(t, at) })
 
 	u.restart(current, "w1", "w2", "w3")

@@ -126,6 +126,8 @@ func flatten(fields map[string]string, path string, tree any) {
 		for name, value := range node {
 			if path != "" {
 				name = path + "." + name
+			} else if name == "resolved" { // Every recorded job is resolved, although older files do not say so.
+				continue
 			}
 			flatten(fields, name, value)
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/autojob"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
@@ -100,7 +99,7 @@ func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string)
 // inferred again without the fold's test rows.
 func (v *CrossValidation) jobOf(ctx context.Context, f *Fold, spec *job.Spec, root string) (*job.Spec, error) {
 	if v.File.Table == nil || !spec.Has("data.target") {
-		return v.File.Reader.Decode(v.File.Path, resolve.Text(spec), f.settings(spec))
+		return v.File.Reader.Decode(v.File.Path, spec.Text(), f.settings(spec))
 	}
 	own, err := v.File.CompleteWith(ctx, root, f.settings(spec))
 	if err != nil {
@@ -181,7 +180,7 @@ func (v *CrossValidation) Run(ctx context.Context, folds []*Fold, root string) (
 // for models.
 func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, root string) error {
 	began := time.Now()
-	answer, err := c.QueueJob(ctx, f.given, &pb.SubmitRequest{JobYaml: resolve.Text(f.Spec), FileName: v.File.Path, DataRoot: root})
+	answer, err := c.QueueJob(ctx, f.given, &pb.SubmitRequest{JobYaml: f.Spec.Text(), FileName: v.File.Path, DataRoot: root})
 	if err != nil {
 		return err
 	}

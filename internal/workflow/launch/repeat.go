@@ -53,12 +53,6 @@ func (c Config) hasSameVariables(state string) bool {
 // prepareRepetition tells the command about the launches that this one repeats. It must be called before the description
 // of the cluster is published.
 func (f *first) prepareRepetition() error {
-	for _, sibling := range f.siblings(f.state.path) {
-		f.cluster.EarlierReleases = append(f.cluster.EarlierReleases, sibling.EarlierReleases()...)
-	}
-	slices.Sort(f.cluster.EarlierReleases)
-	f.cluster.EarlierReleases = slices.Compact(f.cluster.EarlierReleases)
-
 	seedFolders := append([]string{f.state.path}, onlyEnded(f.predecessors(), certainlyDead)...)
 	return os.WriteFile(filepath.Join(f.scratch.path, seedFoldersFile), []byte(strings.Join(seedFolders, "\n")), 0o600)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -50,7 +49,8 @@ type Resumption struct {
 
 // identify returns the store of interrupted trainings, and the description by which the current job is looked up in
 // that store.
-func (r *Resumption) identify(ctx context.Context, file *jobfile.File, runs runlog.Folder, spec *job.Spec, root string, warn io.Writer) (s resume.Store, n *resume.Successor, err error) {
+func (r *Resumption) identify(ctx context.Context, file *jobfile.File, runs runlog.Folder, given *jobfile.Job, warn io.Writer) (s resume.Store, n *resume.Successor, err error) {
+	spec, root := given.Spec, given.Root
 	s.Say = func(text string) { pipe.Notify(warn, "%s", text) }
 	if r.Dir == "" {
 		s.Dir, err = resume.DefaultDir()
@@ -60,30 +60,15 @@ func (r *Resumption) identify(ctx context.Context, file *jobfile.File, runs runl
 	if err != nil {
 		return s, nil, err
 	}
-	n = &resume.Successor{Job: resume.Job{Spec: string(spec.Canonical()), Edition: spec.Edition}, Spec: spec, Root: root, Reader: file.Reader}
+	n = &resume.Successor{Job: resume.Job{Spec: string(spec.Canonical()), Edition: spec.Edition}, Spec: spec, Root: root, Reader: file.Reader, Resolve: given.Resolve}
 	if n.Job.Source, err = filepath.Abs(file.Path); err != nil {
 		return s, nil, err
 	}
-	n.Written = writtenJob(file, spec)
+	n.Written = file.Written
 	n.Job.Command = commandDigest(file, n.Written)
 	n.Runs, _, _ = runs.Store() // Ignore the error: without a run history, no earlier run is found.
 	n.Job.Files, err = prepare.Digests(ctx, spec, root)
 	return s, n, err
-}
-
-// writtenJob returns the job as the user wrote it, before automatic settings were filled in. If the file cannot be read
-// again, it returns the completed job instead.
-func writtenJob(file *jobfile.File, spec *job.Spec) *job.Spec {
-	// Reading a pipe a second time would block.
-	if info, err := os.Stat(file.Path); err == nil && !info.IsDir() && !info.Mode().IsRegular() {
-		return spec
-	}
-
-	written, _, err := file.Decode()
-	if err != nil {
-		return spec
-	}
-	return written
 }
 
 // commandDigest returns a hash of the job and overrides as the user wrote them. Only the hash is stored, because
@@ -98,11 +83,11 @@ func commandDigest(file *jobfile.File, written *job.Spec) string {
 
 // open finds the job's interrupted training, or creates the folder for a new one. Being unable to keep checkpoints is
 // not an error. recordSubmission warns about it later.
-func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.Folder, spec *job.Spec, root string, warn io.Writer) error {
+func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.Folder, given *jobfile.Job, warn io.Writer) error {
 	if r.Dir == NoCheckpoints {
 		return nil
 	}
-	store, next, err := r.identify(ctx, file, runs, spec, root, warn)
+	store, next, err := r.identify(ctx, file, runs, given, warn)
 	if err == nil {
 		if err := r.find(ctx, store, next); err != nil {
 			return usererr.Hint(fmt.Errorf("cannot continue the interrupted training: %w", err),
@@ -117,7 +102,7 @@ func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.F
 		return nil
 	}
 	if err == nil {
-		r.kept, err = store.Create(spec.Name, next.Job)
+		r.kept, err = store.Create(given.Spec.Name, next.Job)
 	}
 	// Postpone the warning. If the job's data is the cause, the coordinator gives a better error on submission.
 	r.storeErr = err
@@ -202,9 +187,11 @@ func (r *Resumption) recordSubmission(ctx context.Context, c *runner.Conn, reade
 	}
 	r.kept.Cluster, r.kept.Run = c.Local.Dir(), run
 	r.kept.StepsPerEpoch, r.kept.Steps = j.GetStepsPerEpoch(), (&runner.SpecCache{Reader: reader}).TotalSteps(j)
-	// Store the job's text exactly, including its version marker, because the digest in a checkpoint covers the marker
-	// too.
-	r.kept.Runs(string(j.GetSpecYaml()))
+	resolved, err := reader.DecodeResolved(id, j.GetSpecYaml())
+	if err != nil {
+		return err
+	}
+	r.kept.Runs(resolved)
 	if err := r.kept.Begin(); err != nil {
 		display.Warn(warn, fmt.Sprint("lockstep: warning: ", err))
 	}

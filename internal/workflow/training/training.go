@@ -18,7 +18,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/weights"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/models/delta"
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/submission/feed"
@@ -145,15 +144,14 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		return nil, err
 	}
 	t.Follows.discardCheckpoints(ctx)
-	if err := t.Resume.open(ctx, &t.File, t.Runs, spec, root, t.On.Log); err != nil {
+	if err := t.Resume.open(ctx, &t.File, t.Runs, given, t.On.Log); err != nil {
 		return nil, err
 	}
 	// If a different lockstep release began this training, continue with the job as that release filled in its
 	// defaults.
 	if kept := t.Resume.kept; kept != nil && kept.Inherited != nil {
 		spec = kept.Inherited.Spec
-		given = &jobfile.Job{Spec: spec, Root: root}
-		request.JobYaml, request.Overrides = resolve.Text(spec), nil
+		given = &jobfile.Job{Spec: spec, Root: root, Resolved: kept.Inherited}
 		if baselines != nil {
 			baselines = kept.Inherited.Baselines()
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/history/resume"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
+	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/outfile"
@@ -60,7 +61,7 @@ func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, request 
 		return t.downloadUnfinished(ctx, spec, request, out)
 	}
 
-	store, next, err := t.Resume.identify(ctx, &t.File, t.Runs, spec, root, t.On.Log)
+	store, next, err := t.Resume.identify(ctx, &t.File, t.Runs, &jobfile.Job{Spec: spec, Root: root}, t.On.Log)
 	if err != nil {
 		return nil, err
 	}

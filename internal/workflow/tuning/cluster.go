@@ -8,13 +8,11 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -51,6 +49,9 @@ func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: the cluster starts a new search; to resume the local search in %s instead, pass an empty --coordinators=", t.StudyFile))
 	}
 	err = t.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
+		if err := c.AdaptToLeader(ctx, request, false); err != nil {
+			return err
+		}
 		answer, err := t.submit(ctx, c, spec, request)
 		if err != nil {
 			return err
@@ -79,32 +80,29 @@ func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 // pinned to their commits. The cluster then derives each trial's defaults from that trial's own settings, as a local
 // search does.
 func (t *Tuning) unresolve(request *pb.SubmitRequest, base, pinned *job.Spec) {
-	written := t.File.Redacted(base, t.job.Text)
+	written := t.File.Redacted(t.job.Text)
 	got, err := t.File.Reader.Decode(t.File.Path, written.JobYaml, written.Overrides)
 	commits, unique := commitsOf(pinned)
-	if err != nil || !bytes.Equal(resolve.Text(got), resolve.Text(base)) || !unique {
+	if err != nil || !bytes.Equal(got.Text(), base.Text()) || !unique {
 		// The text that the user wrote would decode to a different job, so the request keeps the job with its defaults
 		// already filled in. The trials are then based on that job, and so must be the job file that is written for the
 		// best trial.
 		t.job.Text, t.job.Overrides, t.File.Overrides = request.JobYaml, request.Overrides, request.Overrides
 		return
 	}
-	// Pin the models by text replacement, because a job file can refer to a model in several forms.
-	pin := func(text string) string {
-		return hubRef.ReplaceAllStringFunc(text, func(model string) string {
-			// Ignore the error: an invalid reference has no pinned commit, so it stays unchanged.
-			ref, _ := hub.ParseRef(model)
-			return cmp.Or(commits[ref.Repo], model)
-		})
+	request.JobYaml, request.Overrides = written.JobYaml, written.Overrides
+
+	models := maps.Collect(got.Models())
+	if a := got.Auto; a != nil {
+		models["model.auto.text_encoder"], models["model.auto.image_encoder"], models["model.auto.finetune"] = a.TextEncoder, a.ImageEncoder, a.Finetune
 	}
-	request.JobYaml, request.Overrides = []byte(pin(string(written.JobYaml))), nil
-	for _, setting := range written.Overrides {
-		request.Overrides = append(request.Overrides, pin(setting))
+	for _, field := range slices.Sorted(maps.Keys(models)) {
+		ref, err := hub.ParseRef(models[field])
+		if commit := commits[ref.Repo]; err == nil && commit != "" && commit != models[field] && got.Has(field) {
+			request.Overrides = append(request.Overrides, job.Setting{Path: field, Value: commit}.Override())
+		}
 	}
 }
-
-// hubRef matches an hf:// reference to a Hugging Face model in YAML text.
-var hubRef = regexp.MustCompile(`hf://[^\s,"'\]}]+`)
 
 // commitsOf maps each Hugging Face repository that a job uses to its reference with the pinned commit. The second
 // result is false if the job uses two different commits of the same repository.
@@ -279,11 +277,7 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string, known in
 	switch last.GetState() {
 	case pb.JobState_JOB_STATE_SUCCEEDED:
 		best := report.Best()
-		// The best trial's job may have been deleted. Its version of the defaults is then unknown.
-		if winner, err := c.Job(ctx, best.Job); err == nil {
-			versions := resolve.SearchVersions(defaults.MarkOf(winner.GetSpecYaml()).Version, false)
-			t.adoptVersion(versions[0])
-		}
+		t.adoptResolved(ctx, c, best)
 		return t.conclude(ctx, &report, best, id)
 	case pb.JobState_JOB_STATE_CANCELLED:
 		return nil, usererr.Hint(fmt.Errorf("search %s was %s", id, cmp.Or(last.GetReason(), "cancelled")), trials)
@@ -291,16 +285,16 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string, known in
 	return nil, usererr.Hint(fmt.Errorf("search %s failed: %s", id, last.GetReason()), trials)
 }
 
-// adoptVersion makes the job file that is written for the best trial use the same version of the defaults as that trial
-// did. A leader of an older release may have run the trials with a lower version than the job specifies.
-func (t *Tuning) adoptVersion(v defaults.Version) {
-	t.job = *t.job.WithDefaults(v)
-	// Ignore the error: conclude decodes the job again and reports it.
-	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, t.File.Overrides)
-	if err == nil && defaults.Of(spec).Version > v {
-		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: the cluster runs an older release, so the trials used the default "+
-			"settings of version %s. The job file of the best trial sets that version too", v.Release()))
-		t.File.Overrides = append(slices.Clip(t.File.Overrides), job.Setting{Path: "version", Value: v.Release()}.Override())
+// adoptResolved derives the job file of the best trial from that trial's resolved job, if another release has resolved
+// it. With today's defaults, the user's file would train a different model. If the trial's job has been deleted, that
+// file is all that is left.
+func (t *Tuning) adoptResolved(ctx context.Context, c *runner.Conn, best *search.Trial) {
+	winner, err := c.Job(ctx, best.Job)
+	if err != nil || defaults.MarkOf(winner.GetSpecYaml()).Version == defaults.Newest {
+		return
+	}
+	if resolved, err := t.File.Reader.DecodeResolved(best.Job, winner.GetSpecYaml()); err == nil {
+		t.job, t.isContinued = *t.job.Since(resolved), true
 	}
 }
 

@@ -1,8 +1,6 @@
 package tuning
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -13,10 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
@@ -24,7 +19,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -37,7 +31,13 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.addValidation(ctx, request.GetDataRoot())
+	// If the job cannot be resolved, the trials report the error, unless they read other files.
+	if j, err := t.given.Resolve(ctx); err == nil {
+		t.job.Resolved = j.Spec
+	}
+	if err := t.chooseBaseline(ctx, request.GetDataRoot()); err != nil {
+		return nil, usererr.Usage(err)
+	}
 	warnings, err := t.job.Check(t.Plan)
 	if err != nil {
 		return nil, usererr.Usage(err)
@@ -57,7 +57,7 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	if t.On.Launch == nil {
 		fmt.Fprintf(t.On.Log, "training locally on %s; -c HOST:PORT runs the search on a cluster\n", display.Plural(t.On.Local.Workers, "worker"))
 	}
-	report, err := t.runAsBegun(ctx, request.GetDataRoot())
+	report, err := t.runStudy(ctx)
 	if errors.Is(err, search.ErrOther) {
 		return nil, usererr.Usage(err)
 	}
@@ -90,55 +90,14 @@ func (t *Tuning) report(trial search.Trial) {
 	}
 }
 
-// runAsBegun runs the hyperparameter search. It may resume from a study file, which stores the finished trials of an
-// earlier run. In that case it uses the version of the job defaults with which the earlier run began.
-func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *search.Report, err error) {
-	given, current := t.job, defaults.Of(t.job.Resolved).Version
-	versions := []defaults.Version{current}
-	if stored, ok := search.Begun(t.StudyFile); ok {
-		versions = resolve.SearchVersions(stored.Defaults, stored.Edition < edition.First)
-	}
-
-	// The file of finished trials may not record exactly which version of the defaults they used. Try each possible
-	// version until the job matches that file.
-	for _, v := range versions {
-		t.job = *given.WithDefaults(v)
-		if v != current {
-			spec, failed := t.resolve(ctx, nil, root)
-			if failed != nil {
-				return nil, cmp.Or(err, failed)
-			}
-			t.job.Resolved = spec
-		}
-		report, err = t.runStudy(ctx)
-		if !errors.Is(err, search.ErrOther) {
-			break
-		}
-	}
-	if err == nil && !bytes.Equal(t.job.Resolved.Canonical(), given.Resolved.Canonical()) {
-		fmt.Fprintf(t.On.Log, "lockstep: the search of %s has kept the defaults with which it began\n", t.StudyFile)
-	}
-	return report, err
-}
-
-// resolve returns the job for a trial with the given settings, with all defaults filled in.
-func (t *Tuning) resolve(ctx context.Context, settings []string, root string) (*job.Spec, error) {
-	spec, err := t.job.Trial(settings)
-	if err != nil {
-		return nil, err
-	}
-	trial := jobfile.Job{Spec: spec, Root: root}
-	return trial.Complete(ctx, t.On.Log)
-}
-
 // runStudy starts the cluster and runs the trials that are not yet recorded in the study file.
 func (t *Tuning) runStudy(ctx context.Context) (report *search.Report, err error) {
 	s := t.job.Study(t.Plan, t.Parallel)
-	if s.Job, err = resolve.SearchKey(t.job.Resolved); err != nil {
-		return nil, err
+	s.Origin, s.KeepsStored = t.origin, t.keepsStored
+	s.Origin.Validated = !t.job.Resolved.Data.Validation.IsZero()
+	if baseline, err := t.job.Resolved.Resolved(); err == nil {
+		s.Origin.Resolved = pathscope.Redact(string(baseline.Text()))
 	}
-	s.Defaults = defaults.Of(t.job.Resolved).Version
-	s.Validated = !t.job.Resolved.Data.Validation.IsZero()
 	s.ID = t.job.Resolved.Name + time.Now().Format("-20060102-150405-") + strings.ToLower(rand.Text()[:3])
 	s.File, s.Digests, s.Workers = t.StudyFile, t.digests, func() int { return t.On.Local.Workers }
 	s.Finished = func(trial search.Trial) {
@@ -212,17 +171,21 @@ func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial search.T
 	if err != nil {
 		return nil, err
 	}
-	spec, err := t.resolve(ctx, trial.Settings, root)
+	given := jobfile.Job{Root: root}
+	if given.Spec, err = t.job.Trial(trial.Settings); err != nil {
+		return nil, err
+	}
+	spec, err := given.Complete(ctx, t.On.Log)
 	if err != nil {
 		return nil, err
 	}
 	workers := t.study.WorkersFor(trial, t.On.Local.Workers)
 	limits := []string{"workers.min=1", "workers.labels=null", fmt.Sprintf("workers.max=%d", min(workers, spec.Workers.Max))}
-	request := &pb.SubmitRequest{JobYaml: t.job.Text, FileName: t.File.Path, DataRoot: root, Overrides: slices.Concat(t.File.Settings(), trial.Settings, limits)}
-	if len(spec.Pretrained) > 0 || spec.Scale != nil || spec.Workers.Min > 1 {
+	request := &pb.SubmitRequest{JobYaml: t.job.Text, FileName: t.File.Path, DataRoot: root, Overrides: slices.Concat(t.job.Overrides, trial.Settings, limits)}
+	if given.Resolved != nil || spec.Workers.Min > 1 {
 		// Submit the resolved job, because the default number of lanes (slices of the batch) depends on the original
 		// workers.min, which is overridden here.
-		request.JobYaml, request.Overrides = resolve.Text(spec), limits
+		request.JobYaml, request.Overrides = spec.Text(), limits
 	}
 
 	if t.On.Launch != nil {

@@ -16,7 +16,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
@@ -67,6 +66,11 @@ type Tuning struct {
 	job     search.Job
 	section []byte // YAML with the search section
 	study   *search.Study
+
+	origin      search.Origin // origin records how a local search began.
+	keepsStored bool          // keepsStored is the value of search.Study.KeepsStored.
+	// isContinued is true if job holds the resolved baseline of an earlier release, instead of the user's file.
+	isContinued bool
 }
 
 // Run runs the search, and writes the job file of the best trial. With Detach on a running cluster, it returns
@@ -218,12 +222,16 @@ type Result struct {
 // conclude writes the job file of the best trial, and returns the search's result. The id identifies a search on a
 // cluster, and is "" for a local search.
 func (t *Tuning) conclude(ctx context.Context, report *search.Report, best *search.Trial, id string) (*Result, error) {
-	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, slices.Concat(t.File.Overrides, best.Settings))
+	overrides := best.Settings
+	if !t.isContinued { // Use the overrides as the user typed them, which have URLs instead of their local copies.
+		overrides = slices.Concat(t.File.Overrides, best.Settings)
+	}
+	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, overrides)
 	if err != nil {
 		return nil, err
 	}
 	r := &Result{Search: id, Metric: t.Objective.Metric, Split: t.Objective.Split, Best: best, Result: t.Objective.Signed(best.Result), Job: t.Out,
-		Importance: t.Plan.Importances(report.Trials, t.Plan.Seed), Baseline: report.Baseline, Trials: report.Trials, Text: resolve.File(spec)}
+		Importance: t.Plan.Importances(report.Trials, t.Plan.Seed), Baseline: report.Baseline, Trials: report.Trials, Text: spec.File()}
 	if t.Out == "" {
 		return r, nil
 	}

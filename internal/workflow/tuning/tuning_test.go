@@ -1,6 +1,8 @@
 package tuning
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -9,8 +11,6 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
-	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/testing/oserr"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
@@ -84,44 +84,11 @@ func TestSearchPinsModels(t *testing.T) {
 		}
 		request := &pb.SubmitRequest{}
 		search.unresolve(request, base, &job.Spec{Pretrained: []job.Pretrained{{Model: commit}}})
-		if string(request.JobYaml) != data+want || len(request.Overrides) != 1 || request.Overrides[0] != "model="+want {
-			t.Errorf("%s: the cluster gets %v", model, request)
+		got, errGot := job.Decode("job.yaml", request.JobYaml, request.Overrides)
+		pinned, errPinned := job.Decode("job.yaml", []byte(data+want), nil)
+		if err := errors.Join(errGot, errPinned); err != nil || !bytes.Equal(got.Canonical(), pinned.Canonical()) {
+			t.Errorf("%s: the cluster gets %v (%v)", model, request, err)
 		}
-	}
-}
-
-func TestStudyOfRelease06KeepsItsColumns(t *testing.T) {
-	t.Chdir(t.TempDir())
-	rows := ""
-	for i := range 40 {
-		rows += fmt.Sprintf(`{"c": {"a": %d}, "y": "k%d"}`+"\n", i%3, i%2)
-	}
-	for name, text := range map[string]string{"t.jsonl": rows, "study": `{"trials": [{"done": true, "edition": 8}]}`,
-		"job.yaml": "{name: t, data: {train: t.jsonl, target: y}, model: auto, search: {fields: {seed: [1, 2]}}}"} {
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if stored, ok := search.Begun("study"); !ok || stored != (search.Beginning{Edition: 8}) {
-		t.Errorf("the study began as %+v", stored)
-	}
-	if _, ok := search.Begun("absent"); ok {
-		t.Error("a missing study has begun")
-	}
-
-	s := Tuning{File: jobfile.File{Path: "job.yaml"}}
-	s.On.Log = io.Discard
-	if _, _, err := s.prepare(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	s.job = *s.job.WithDefaults(defaults.Release06)
-	spec, err := s.resolve(t.Context(), nil, ".")
-	if err != nil {
-		t.Fatal(err)
-	}
-	key, err := resolve.SearchKey(spec)
-	if err != nil || spec.Data.Rules() != 4 || !spec.Has("data.columns.c") || spec.Has("calibrate") || strings.Contains(string(key), "rules") {
-		t.Errorf("trials have the rules %d, and the study is of\n%s\n%v", spec.Data.Rules(), key, err)
 	}
 }
 
@@ -136,10 +103,10 @@ func TestLocalSearchGetsAValidationSet(t *testing.T) {
 	}{
 		{200, "", "validation", "data.validation={fraction: 0.1}"},
 		{50, "", "validation", "data.validation={fraction: 0.2} data.test=null"},
-		{200, `{"validated": true, "trials": [{"done": true}]}`, "validation", "data.validation={fraction: 0.1}"},
-		{200, `{"trials": [{"done": true}]}`, "test", ""},
+		{200, `{"version": 1, "defaults": NEWEST, "validated": true, "trials": [{"done": true}]}`, "validation", "data.validation={fraction: 0.1}"},
+		{200, `{"version": 1, "defaults": NEWEST, "trials": [{"done": true}]}`, "test", ""},
 	} {
-		for name, text := range map[string]string{"t.csv": "x,y\n" + numberedRows(c.rows), "study": c.study, "job.yaml": text} {
+		for name, text := range map[string]string{"t.csv": "x,y\n" + numberedRows(c.rows), "study": strings.Replace(c.study, "NEWEST", fmt.Sprint(int(defaults.Newest)), 1), "job.yaml": text} {
 			if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -150,7 +117,9 @@ func TestLocalSearchGetsAValidationSet(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		s.addValidation(t.Context(), ".")
+		if err := s.chooseBaseline(t.Context(), "."); err != nil {
+			t.Fatal(err)
+		}
 		if added := strings.Join(s.File.Overrides, " "); s.Objective.Split != c.wantSplit || added != c.wantAdded {
 			t.Errorf("%+v: trials get %q, and are ranked on the %s data", c, added, s.Objective.Split)
 		}

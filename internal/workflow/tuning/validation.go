@@ -7,19 +7,14 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
-	"github.com/lockstep-ml/lockstep/internal/search"
+	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 )
 
 // addValidation gives the job of a local search a validation set if it has none. On a cluster, the leader does that.
 //
 // If the job cannot be prepared, it stays as it is. The trials then report the error, unless they read other files.
 func (t *Tuning) addValidation(ctx context.Context, root string) {
-	// A search that is resumed must keep its splits, even if an earlier release began it without a validation set.
-	if stored, begun := search.Begun(t.StudyFile); begun && !stored.Validated || !t.job.Resolved.Data.Validation.IsZero() {
-		return
-	}
-	given, err := t.job.Trial(nil)
-	if err != nil {
+	if !t.job.Resolved.Data.Validation.IsZero() {
 		return
 	}
 	baseline, err := t.given.Resolve(ctx)
@@ -27,14 +22,14 @@ func (t *Tuning) addValidation(ctx context.Context, root string) {
 		return
 	}
 
-	for _, overrides := range resolve.SearchValidations(given, baseline.Spec, baseline.Train.Manifest.Records) {
-		spec, err := t.resolve(ctx, overrides, root)
-		if err == nil {
-			_, err = resolve.ReadData(ctx, spec, root)
+	for _, overrides := range resolve.SearchValidations(baseline.Spec, baseline.Train.Manifest.Records) {
+		spec, err := t.job.Trial(overrides)
+		if err != nil {
+			continue
 		}
-		if err == nil {
+		if j, err := (&jobfile.Job{Spec: spec, Root: root}).Resolve(ctx); err == nil {
 			t.useValidation(overrides)
-			t.job.Resolved = spec
+			t.job.Resolved = j.Spec
 			t.Objective = t.job.Objective(t.Plan)
 			return
 		}

@@ -21,7 +21,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/selftest"
 	"github.com/lockstep-ml/lockstep/internal/history/provenance"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
@@ -198,7 +197,7 @@ func (v *Verification) retrain(ctx context.Context, j *prepare.Job, use func(*mo
 	if err != nil {
 		return err
 	}
-	path, request := filepath.Join(dir, "model.safetensors"), &pb.SubmitRequest{JobYaml: resolve.Text(spec), FileName: "verify", DataRoot: j.Root}
+	path, request := filepath.Join(dir, "model.safetensors"), &pb.SubmitRequest{JobYaml: spec.Text(), FileName: "verify", DataRoot: j.Root}
 	if !v.On.Remote {
 		if err := v.On.CountWorkers(spec, j.Root, j); err != nil {
 			return err

@@ -10,12 +10,13 @@
 package lockstepv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -868,10 +869,9 @@ type SubmitRequest struct {
 	// attach_key is set too, the request can also attach to a job that has succeeded but whose result has not been
 	// collected.
 	WantsLease bool `protobuf:"varint,34,opt,name=wants_lease,json=wantsLease,proto3" json:"wants_lease,omitempty"`
-	// A job can ask for all available machines with "machines: all", which the client replaces by a concrete number
-	// before it submits the job. This field is a digest of the job before that replacement. Set it together with
-	// attach_key, so that a repeated request can find this job even if the cluster's size has changed. See
-	// SurveyRequest.call_digest.
+	// A digest of the job as the user wrote it, before defaults were filled in and "machines: all" was replaced by a
+	// number. Set it together with attach_key, so that a repeated request can find this job even if the defaults or the
+	// cluster's size have changed. See SurveyRequest.call_digest.
 	CallDigest string `protobuf:"bytes,35,opt,name=call_digest,json=callDigest,proto3" json:"call_digest,omitempty"`
 	// The override, of the form "path=value", with which the client replaced the job's "machines: all" by a concrete
 	// number. It is set together with call_digest.
@@ -881,8 +881,13 @@ type SubmitRequest struct {
 	// The overrides that the client has already applied to job_yaml, each as "path=value". They do not change the job.
 	// The cluster only lists them in Job.settings, so that users can tell their jobs apart.
 	AppliedOverrides []string `protobuf:"bytes,63,rep,name=applied_overrides,json=appliedOverrides,proto3" json:"applied_overrides,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The job as the user wrote it, if the client has filled in settings of job_yaml. The cluster uses it only to recognize
+	// a command whose earlier job was submitted by release 0.12 or older, and has no call_digest.
+	WrittenYaml []byte `protobuf:"bytes,71,opt,name=written_yaml,json=writtenYaml,proto3" json:"written_yaml,omitempty"`
+	// Messages about the settings that the client chose when it resolved the job. The cluster adds them to its own notes.
+	Notes         []string `protobuf:"bytes,72,rep,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitRequest) Reset() {
@@ -1086,6 +1091,20 @@ func (x *SubmitRequest) GetFollows() *Follows {
 func (x *SubmitRequest) GetAppliedOverrides() []string {
 	if x != nil {
 		return x.AppliedOverrides
+	}
+	return nil
+}
+
+func (x *SubmitRequest) GetWrittenYaml() []byte {
+	if x != nil {
+		return x.WrittenYaml
+	}
+	return nil
+}
+
+func (x *SubmitRequest) GetNotes() []string {
+	if x != nil {
+		return x.Notes
 	}
 	return nil
 }
@@ -3581,7 +3600,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x15\n" +
-	"\x06job_id\x18\x04 \x01(\tR\x05jobId\"\x92\b\n" +
+	"\x06job_id\x18\x04 \x01(\tR\x05jobId\"\xcb\b\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -3614,7 +3633,9 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"callDigest\x12%\n" +
 	"\x0escale_override\x18$ \x01(\tR\rscaleOverride\x12.\n" +
 	"\afollows\x18& \x01(\v2\x14.lockstep.v1.FollowsR\afollows\x12+\n" +
-	"\x11applied_overrides\x18? \x03(\tR\x10appliedOverrides\x1a>\n" +
+	"\x11applied_overrides\x18? \x03(\tR\x10appliedOverrides\x12!\n" +
+	"\fwritten_yaml\x18G \x01(\fR\vwrittenYaml\x12\x14\n" +
+	"\x05notes\x18H \x03(\tR\x05notes\x1a>\n" +
 	"\x10FileDigestsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"U\n" +

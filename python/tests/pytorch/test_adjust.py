@@ -29,8 +29,8 @@ pytestmark = pytest.mark.filterwarnings(
 )
 
 # With these, a plan raises the batch. The script has 24 epochs of 25 batches of 32 records.
-# The planner of version 0.12 would keep so short a job on one machine.
-PLAN = {"machines": 2, "adjust": True, "overrides": {"version": "0.11", "scale": FAST_LINKS, "gradients": "int32"}} | LOCAL
+# Without workers.min, the planner would keep so short a job on one machine.
+PLAN = {"machines": 2, "adjust": True, "overrides": {"workers.min": 2, "scale": FAST_LINKS, "gradients": "int32"}} | LOCAL | {"workers": 2}
 RATE, STEPS = 0.002, 600
 
 

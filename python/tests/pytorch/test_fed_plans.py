@@ -113,10 +113,10 @@ def test_a_plan_joins_batches_until_another_job_follows(capsys: pytest.CaptureFi
 
     seen: list[tuple[int, int]] = []
     scale = {"machines": 2, "cores": 1, "network": "100Gbit", "adjust": ["global_batch", "lanes", "epochs"]}
-    # The planner of version 0.12 would not enlarge the batch of so small a network.
-    overrides = {"version": "0.11", "scale": scale, "gradients": "int32", "schedule": {"constant": {"warmup": 0}}}
+    # Without workers.min, the planner would not enlarge the batch of so small a network.
+    overrides = {"workers.min": 2, "scale": scale, "gradients": "int32", "schedule": {"constant": {"warmup": 0}}}
     with pytest.warns(UserWarning) as said:
-        got, model = fit(D.DataLoader(Growing(), 8), wide, loss=loss, epochs=2000, overrides=overrides, on_epoch=note, **LOCAL)
+        got, model = fit(D.DataLoader(Growing(), 8), wide, loss=loss, epochs=2000, overrides=overrides, on_epoch=note, workers=2, threads=1)
     per_epoch = seen[0][1]
     assert seen == [(1, per_epoch), (2, 2 * per_epoch), (3, 375)]
     assert any(f"{2 * per_epoch} steps so far count as the first 250" in str(w.message) for w in said)
@@ -164,4 +164,4 @@ def test_a_job_with_draws_does_not_keep_the_next_call_from_feeding(plain_cluster
         return any("saves the data of the epochs to disk" in str(w.message) for w in recwarn)
 
     assert not writes_ahead(draws=2)
-    assert writes_ahead(overrides={"version": "0.8"})
+    assert writes_ahead(overrides={"drop_last": False})  # as in release 0.8, the job has draws that nobody has asked for

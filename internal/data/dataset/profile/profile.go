@@ -26,7 +26,7 @@
 //
 // Some of these rules are guesses, for example that Br01 is money, that 45322 or 24-Jan is a date, or that [3, 7] is a
 // vector. Each guess is tested against the whole column, and the next rule is tried if it is implausible. A column that
-// remains ambiguous gets a warning. Afterwards, dataset.ReviewColumns tests the columns against the target, using only
+// remains ambiguous gets a warning. Afterwards, dataset.ReviewInputs tests the columns against the target, using only
 // the training rows.
 package profile
 

@@ -19,7 +19,8 @@ import (
 // each, because either client may stop or cancel its own job.
 //
 // Two requests are the same call if they have the same user, attach key, data and resolved settings. The number of
-// workers may differ.
+// workers may differ. A job that an earlier release resolved is found by what the user asked for; see
+// submissions/upgraded.go.
 //
 // With the Python option fresh=True, a client starts over: it ends the earlier jobs that its call could attach to. It
 // cannot end a job that still has a client, or that differs in its use of callbacks (Supervised) or in its plan for
@@ -67,8 +68,8 @@ func isSuperseded(j *cluster.Job, all, twins []*cluster.Job) bool {
 	})
 }
 
-// sameDigest reports whether two jobs come from the same request with "machines: all", even if they were planned for
-// different numbers of workers. It also compares the data manifests, because the request's digest does not distinguish
+// sameDigest reports whether two jobs come from the same request, even if they were planned for different numbers of
+// workers. It also compares the data manifests, because the request's digest does not distinguish
 // cross-validation folds, or data that only the cluster has.
 func sameDigest(a, b *cluster.Job) bool {
 	return a.Call.Digest != "" && a.Call.Digest == b.Call.Digest &&
@@ -115,12 +116,27 @@ func MayRepeat(s *cluster.State, u *cluster.Submission) bool {
 func contradict(a, b []string) bool {
 	first := lastValues(a)
 	for field, value := range lastValues(b) {
-		choosesWorkers := strings.HasPrefix(field, "workers") || strings.HasPrefix(field, "scale")
-		if other, isSet := first[field]; isSet && other != value && !choosesWorkers {
+		if other, isSet := first[field]; isSet && other != value && !choosesWorkers(field) {
 			return true
 		}
 	}
 	return false
+}
+
+// KeepsSettings reports whether every field that an earlier list of "field=value" settings sets is also set by a later
+// list. It ignores the fields that only select workers.
+func KeepsSettings(earlier, later []string) bool {
+	now := lastValues(later)
+	for field := range lastValues(earlier) {
+		if _, isSet := now[field]; !isSet && !choosesWorkers(field) && field != "version" {
+			return false
+		}
+	}
+	return true
+}
+
+func choosesWorkers(field string) bool {
+	return strings.HasPrefix(field, "workers") || strings.HasPrefix(field, "scale")
 }
 
 // lastValues maps each field in a list of "field=value" settings to the last value that it is given. Long values are
@@ -153,6 +169,17 @@ type Request interface {
 	GetAttachKey() string
 	GetCallDigest() string
 	GetResumeCancelled() bool
+}
+
+// Continuable returns the jobs with the same owner, attach key and name as op that a repeated request could take over
+// or resume, newest first.
+func Continuable(s *cluster.State, op *cluster.Submit) (jobs []*cluster.Job) {
+	for _, j := range slices.Backward(s.OfCaller(op.Owner, op.AttachKey)) {
+		if j.Name == op.Name && mayContinue(j) {
+			jobs = append(jobs, j)
+		}
+	}
+	return jobs
 }
 
 // Planned returns the earlier job that a repeated request with "machines: all" could continue, or nil if there is none.
@@ -287,7 +314,7 @@ func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[st
 }
 
 // sameSettings reports whether the job j and the submission op train the same model, although their job files differ.
-// It allows for j's file having an earlier version of the defaults, or a different number of workers. If anySpelling is
+// It allows for j's file having been resolved by another release, or for a different number of workers. If anySpelling is
 // set, it also allows for the same settings being written differently. If the files cannot be read or compared, the
 // result is false.
 func (c *Clients) sameSettings(ctx context.Context, op *cluster.Submit, j *cluster.Job, anySpelling bool) bool {
@@ -300,9 +327,8 @@ func (c *Clients) sameSettings(ctx context.Context, op *cluster.Submit, j *clust
 		return false
 	}
 
-	version, earlier := defaults.MarkOf(now).Version, defaults.MarkOf(then).Version
 	// If another client has attached to the job before, it may have changed the job's worker limits. The job file then
 	// has different limits than the job.
 	resized := j.MinWorkers != op.MinWorkers || j.MaxWorkers != op.MaxWorkers || j.Call.Attached
-	return (earlier < version || earlier == version && (resized || anySpelling)) && c.SameSettings(ctx, now, then)
+	return (defaults.MarkOf(now) != defaults.MarkOf(then) || resized || anySpelling) && c.SameSettings(ctx, now, then)
 }

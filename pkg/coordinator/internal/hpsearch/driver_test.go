@@ -1,6 +1,7 @@
 package hpsearch
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -179,19 +180,20 @@ func TestTrialWaitsForRoomAndFailsForItsSettings(t *testing.T) {
 	})
 }
 
-func TestTrialsGetTheDefaultsOfTheirSearch(t *testing.T) {
-	const later = defaults.Release07 + 1
-	for want, store := range map[defaults.Version]func(*cluster.StartSearch){
-		defaults.Release06: func(op *cluster.StartSearch) { op.DefaultPrecision = false },
-		defaults.Release07: func(*cluster.StartSearch) {},
-		later:              func(op *cluster.StartSearch) { op.Spec = defaults.Mark{Version: later, Resolved: true}.AddTo(op.Spec) },
-	} {
+// The stored baseline has a setting that the search's job file lacks, like a default of its release.
+func TestTrialsOfAnOlderSearchAreItsBaselineWithOverrides(t *testing.T) {
+	for version, want := range map[defaults.Version]bool{0: true, defaults.Release09: true, defaults.Newest - 1: true, defaults.Newest: false} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newFakeCluster(t, store)
+			c := newFakeCluster(t, func(op *cluster.StartSearch) {
+				op.Spec = defaults.Mark{Version: version, Resolved: true}.AddTo([]byte(jobFile + "\ndrop_last: true\n"))
+			})
 			c.lead()
 			c.endTrial(1)
-			if got := defaults.MarkOf(c.read().Jobs()[0].Spec); got != (defaults.Mark{Version: want}) {
-				t.Errorf("the trial has the mark %+v, want version %d", got, want)
+			c.lead()
+			c.endTrial(2, "seed=5")
+			spec := c.read().Jobs()[1].Spec
+			if got := bytes.Contains(spec, []byte("drop_last")) && defaults.MarkOf(spec).Resolved; got != want {
+				t.Errorf("a trial of a search of version %d is\n%s", version, spec)
 			}
 		})
 	}

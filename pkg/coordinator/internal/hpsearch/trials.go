@@ -39,11 +39,13 @@ func (d *Driver) runStudy(leading, ctx context.Context, h *cluster.Search) (err 
 		return err
 	}
 	s := &trials{Driver: d, leading: leading, search: h, baseline: baselineOf(request, h.Data)}
-	read, err := d.Intake.Search(ctx, intake.Request{Job: s.baseline, Search: request, Resolved: h.Spec, Before07: !h.DefaultPrecision})
+	read, err := d.Intake.Search(ctx, intake.Request{Job: s.baseline, Search: request, Resolved: h.Spec})
 	if err != nil {
 		return err
 	}
-	s.baseline.JobYaml = read.JobYAML
+	if read.JobYAML != nil {
+		s.baseline.JobYaml, s.baseline.Overrides = read.JobYAML, nil
+	}
 	s.report, err = reportOf(h)
 	if err != nil {
 		return err

@@ -9,28 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 )
 
 // This file answers the questions that `lockstep run` has about a sibling before and after its own coordinator runs.
-
-// EarlierReleases implements coordinator.Sibling.EarlierReleases.
-func (s Sibling) EarlierReleases() (releases []string) {
-	jobs, _ := Read(s.DataDir) // Ignore the errors here, because Finder.Adopt reports them.
-	for _, j := range jobs {
-		if j.Phase == cluster.Succeeded || j.SavedSteps() == 0 || j.Search != "" {
-			continue
-		}
-		spec, _ := found{s, j}.spec()
-
-		// Ignore the versions from before `lockstep run`. A complete job file gets one of them in every release.
-		if version := defaults.MarkOf(spec).Version; version >= defaults.Release010 && version < defaults.Newest {
-			releases = append(releases, version.Release())
-		}
-	}
-	return releases
-}
 
 // deletedFile is the file in a data directory that lists the identities of deleted jobs, one on each line.
 const deletedFile = "deleted-jobs"

@@ -18,6 +18,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"slices"
 	"syscall"
@@ -101,6 +102,21 @@ func (f *Finder) Plans(digest string) (jobs []*cluster.Job) {
 	return jobs
 }
 
+// Named yields the siblings' jobs with the given name that could be continued, the best first, each with its text.
+func (f *Finder) Named(name string) iter.Seq2[*cluster.Job, []byte] {
+	return func(yield func(*cluster.Job, []byte) bool) {
+		all, _ := f.jobs() // Ignore the warnings and the errors, because Adopt reports them.
+		for _, j := range all {
+			if j.Name != name {
+				continue
+			}
+			if text, err := j.spec(); err == nil && !yield(j.Job, text) {
+				return
+			}
+		}
+	}
+}
+
 // Adopt looks for a sibling's job that op can continue. If there is one, Adopt copies its files and sets op.Adopts. It
 // adds its messages for the user to op.Notes.
 //
@@ -126,7 +142,7 @@ var errVanished = errors.New("the file has been deleted")
 func (f *Finder) tryAdopt(ctx context.Context, op *cluster.Submit, paused, mayRetry bool) (notes []string, _ error) {
 	all, notes := f.jobs()
 	for _, j := range all {
-		if !f.suits(op, j.Job, paused) {
+		if !f.Suits(op, j.Job, paused) {
 			continue
 		}
 		spec, err := j.spec()
@@ -154,8 +170,8 @@ func (f *Finder) tryAdopt(ctx context.Context, op *cluster.Submit, paused, mayRe
 	return notes, ctx.Err()
 }
 
-// suits reports whether a sibling's job has the same data as op, and can give op's client everything that it expects.
-func (f *Finder) suits(op *cluster.Submit, j *cluster.Job, paused bool) bool {
+// Suits reports whether a sibling's job has the same data as op, and can give op's client everything that it expects.
+func (f *Finder) Suits(op *cluster.Submit, j *cluster.Job, paused bool) bool {
 	switch {
 	case !op.SameData(j):
 		return false

@@ -134,7 +134,7 @@ func (s *Service) describeSubmission(ctx context.Context, r *pb.SubmitRequest) (
 // settingsOf returns a request's setting overrides for display, with credentials redacted and long values truncated.
 func settingsOf(r *pb.SubmitRequest) (settings []string) {
 	for _, s := range pathscope.RedactAll(r.Overrides) {
-		if s != defaults.DropField {
+		if s != defaults.DropVersion {
 			settings = append(settings, convert.Truncate(s))
 		}
 	}

@@ -31,7 +31,10 @@ func identify(u *cluster.Submission, r *pb.SubmitRequest, head intake.Head, data
 	content.FileName, content.RequestId = head.Name, ""
 	content.PackedImages, content.TableBytes, content.AppliedOverrides = 0, 0, nil
 	content.Detach, content.ResumeCancelled, content.WantsLease = false, false, false
-	content.FindOnly = false
+	content.FindOnly, content.WrittenYaml, content.Notes = false, nil, nil
+	if content.ScaleOverride == "" { // Release 0.12 sent no digest for such a request.
+		content.CallDigest = ""
+	}
 	content.Supervised, content.StepCallbacks, content.WithOptimizer = false, nil, false
 
 	var complete bool

@@ -37,6 +37,7 @@ func stages() (admitting []stage[*admission], queuing []stage[*candidate]) {
 		(*candidate).checkJob,
 		(*candidate).advise,
 		(*candidate).attachPrepared,
+		(*candidate).continueOlder,
 		(*candidate).adoptEarlier,
 		(*candidate).replanBorrowed,
 		(*candidate).replicateData,

@@ -425,7 +425,7 @@ class SubmissionProgressResponse(_message.Message):
     def __init__(self, doing: _Optional[str] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., job_id: _Optional[str] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ["applied_overrides", "attach_key", "benchmark", "call_digest", "data_root", "detach", "feeds", "file_digests", "file_name", "find_only", "follows", "job_yaml", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "scale_override", "step_callbacks", "supervised", "table_bytes", "upload", "validate_only", "wants_lease", "with_optimizer"]
+    __slots__ = ["applied_overrides", "attach_key", "benchmark", "call_digest", "data_root", "detach", "feeds", "file_digests", "file_name", "find_only", "follows", "job_yaml", "notes", "omit_cluster_notes", "overrides", "packed_images", "request_id", "resume_cancelled", "scale_override", "step_callbacks", "supervised", "table_bytes", "upload", "validate_only", "wants_lease", "with_optimizer", "written_yaml"]
     class FileDigestsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -445,6 +445,7 @@ class SubmitRequest(_message.Message):
     FIND_ONLY_FIELD_NUMBER: _ClassVar[int]
     FOLLOWS_FIELD_NUMBER: _ClassVar[int]
     JOB_YAML_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     OMIT_CLUSTER_NOTES_FIELD_NUMBER: _ClassVar[int]
     OVERRIDES_FIELD_NUMBER: _ClassVar[int]
     PACKED_IMAGES_FIELD_NUMBER: _ClassVar[int]
@@ -458,6 +459,7 @@ class SubmitRequest(_message.Message):
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
     WANTS_LEASE_FIELD_NUMBER: _ClassVar[int]
     WITH_OPTIMIZER_FIELD_NUMBER: _ClassVar[int]
+    WRITTEN_YAML_FIELD_NUMBER: _ClassVar[int]
     applied_overrides: _containers.RepeatedScalarFieldContainer[str]
     attach_key: str
     benchmark: Benchmark
@@ -470,6 +472,7 @@ class SubmitRequest(_message.Message):
     find_only: bool
     follows: Follows
     job_yaml: bytes
+    notes: _containers.RepeatedScalarFieldContainer[str]
     omit_cluster_notes: bool
     overrides: _containers.RepeatedScalarFieldContainer[str]
     packed_images: int
@@ -483,7 +486,8 @@ class SubmitRequest(_message.Message):
     validate_only: bool
     wants_lease: bool
     with_optimizer: bool
-    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., table_bytes: _Optional[int] = ..., detach: bool = ..., supervised: bool = ..., step_callbacks: _Optional[_Union[_types_pb2.StepCallbacks, _Mapping]] = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., find_only: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ..., benchmark: _Optional[_Union[Benchmark, _Mapping]] = ..., wants_lease: bool = ..., call_digest: _Optional[str] = ..., scale_override: _Optional[str] = ..., follows: _Optional[_Union[Follows, _Mapping]] = ..., applied_overrides: _Optional[_Iterable[str]] = ...) -> None: ...
+    written_yaml: bytes
+    def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., table_bytes: _Optional[int] = ..., detach: bool = ..., supervised: bool = ..., step_callbacks: _Optional[_Union[_types_pb2.StepCallbacks, _Mapping]] = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., find_only: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ..., benchmark: _Optional[_Union[Benchmark, _Mapping]] = ..., wants_lease: bool = ..., call_digest: _Optional[str] = ..., scale_override: _Optional[str] = ..., follows: _Optional[_Union[Follows, _Mapping]] = ..., applied_overrides: _Optional[_Iterable[str]] = ..., written_yaml: _Optional[bytes] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
     __slots__ = ["attached", "benchmark", "finished", "job_id", "knows_follows", "lease", "notes", "reference"]

@@ -19,20 +19,8 @@ func MinExplained(rows int) float64 { return minErrors * minErrors / float64(row
 // It uses progressive validation: an additive model of the tokens visits the rows in a fixed pseudo-random order, and
 // predicts each row before learning from it. A token that occurs only once therefore explains nothing.
 func Explained(residuals [][]float64, tokens [][]int32, size int) (fraction float64, best int32) {
-	return explained(residuals, tokens, size, minErrors)
-}
-
-// MayExplain reports whether the tokens predict the residuals, using a lower significance threshold than Explained. It
-// is meant for classes that have too few rows to pass the stricter test.
-func MayExplain(residuals [][]float64, tokens [][]int32, size int) bool {
-	fraction, _ := explained(residuals, tokens, size, minErrors/2.0)
-	return fraction > 0
-}
-
-// explained implements Explained and MayExplain. The predictions must pass two significance tests. The first uses the
-// empirical standard error, and requires the z-score that is given as the last argument. The second uses the standard
-// error under independence, which stays valid for rare classes, and requires the z-score minErrors.
-func explained(residuals [][]float64, tokens [][]int32, size int, errors float64) (fraction float64, best int32) {
+	// The predictions must pass two significance tests. The first uses the empirical standard error. The second uses the
+	// standard error under independence, which stays valid for rare classes.
 	order := make([]uint64, len(tokens))
 	for i := range order {
 		order[i] = uint64(i)
@@ -47,7 +35,7 @@ func explained(residuals [][]float64, tokens [][]int32, size int, errors float64
 		sum, squares = sum+p, squares+float64(p*p)
 	}
 	fraction = sum * sum / (v.predicted * v.actual)
-	if sum <= 0 || sum*sum/squares < errors*errors || fraction*float64(len(tokens)) < minErrors*minErrors {
+	if sum <= 0 || sum*sum/squares < minErrors*minErrors || fraction*float64(len(tokens)) < minErrors*minErrors {
 		return 0, 0
 	}
 	return fraction, int32(slices.Index(v.credits, slices.Max(v.credits)))

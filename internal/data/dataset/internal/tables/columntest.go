@@ -12,27 +12,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
 )
 
-// TextPolicy selects which inferred text columns must pass a statistical test, showing that they predict a target,
-// before they are used as inputs.
-type TextPolicy int
-
-const (
-	// TestTexts requires every inferred text column to show that it predicts a target.
-	TestTexts TextPolicy = iota
-	// KeepTexts keeps text columns without testing them. Only columns of short phrases that look like identifiers must
-	// show that they predict a target.
-	KeepTexts
-	// KeepPhrases is like KeepTexts, but also keeps a column of short phrases as text if its words recur across rows.
-	KeepPhrases
-	// KeepRepeatedPhrases is like KeepPhrases, but also reads a category with many rare values as text if those values
-	// are phrases that share words.
-	KeepRepeatedPhrases
-)
-
 // ReviewColumns tests a table's columns against its targets in one pass over the training rows, and updates the types
 // and warnings in the table's profile t. It looks for identifiers that predict a target, inputs that leak a target, and
 // inputs that a network would only memorize. Call IgnorePaths and WarnOfImageIDs first.
-func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table, texts TextPolicy) error {
+//
+// If keepsPhrases is true, a column of short phrases becomes text if its words recur across rows, even if it does not
+// predict a target.
+func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table, keepsPhrases bool) error {
 	if !hasTarget(t) {
 		return nil
 	}
@@ -52,8 +38,8 @@ func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split
 	}
 
 	identifiers := newIdentifierTest(s.opts, t, candidates)
-	identifiers.keepsPhrases = texts >= KeepPhrases
-	noise := newNoiseTest(s.opts, t, suspectsOf(&given, t, texts != TestTexts))
+	identifiers.keepsPhrases = keepsPhrases
+	noise := newNoiseTest(s.opts, t, suspectsOf(&given, t))
 	leaks := newLeakTest(s.opts, namesOf(t))
 	for _, c := range candidates {
 		// Test ignored columns for leaks too, because the identifier test may turn them into text inputs.
@@ -82,7 +68,7 @@ func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split
 		return ctx.Err()
 	}
 
-	phrases := noise.report(ctx, t, texts == KeepRepeatedPhrases)
+	phrases := noise.report(ctx, t, keepsPhrases)
 	err = csvSource{WithDefaults(new(Sniffing(given))), e, train}.retype(ctx, t, phrases, "short phrases")
 	return cmp.Or(err, ctx.Err())
 }

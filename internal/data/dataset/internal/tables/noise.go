@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
@@ -16,40 +15,33 @@ import (
 
 const (
 	// These constants define which inputs a network can memorize. A category is at risk if it has at least
-	// minRareValues values that average fewer than maxRareRows rows each. A text is at risk through its words that
-	// occur in fewer than maxRareWord rows.
+	// minRareValues values that average fewer than maxRareRows rows each.
 	minRareValues = 20
 	maxRareRows   = 100
-	maxRareWord   = 20
-	// minProseWords is the average number of words at which a text column counts as prose rather than as names or
-	// titles.
-	minProseWords = 12
-	// maxHeldCells limits how many fields and words are kept in memory to test whether columns are useful.
+	// maxHeldCells limits how many fields are kept in memory to test whether columns are useful.
 	maxHeldCells = 8 << 20
 	// maxInteractions limits the total number of tests for interactions between a memorizable column and other columns.
 	// Without a limit, a wide table would need too many.
 	maxInteractions = 8192
 )
 
-// spareCells returns how many words of text can still be kept in memory, under the limit maxHeldCells, in addition to
-// all of the table's fields. It is negative if the fields alone exceed the limit.
+// spareCells returns how many cells can still be kept in memory, under the limit maxHeldCells, in addition to all of the
+// table's fields. It is negative if the fields alone exceed the limit.
 func spareCells(t *profile.Table) int64 { return maxHeldCells - t.Rows*int64(len(t.Columns)) }
 
-// suspect is an input column with so many rare values or words that a network could use it to memorize the training
-// rows.
+// suspect is a category column with so many rare values that a network could use it to memorize the training rows.
 type suspect struct {
 	profile.Column
 	at    int
-	words [][]int32 // token ids in each row; a category column has exactly one per row
+	words [][]int32 // the id of the value in each row, as the only token of that row
 	index map[string]int32
 }
 
-// suspectsOf returns the inferred columns that a network could memorize. These are categories with many rare values,
-// and also texts unless the last argument is true. It returns nil if the table cannot be tested.
-func suspectsOf(given *CSV, t *profile.Table, keepTexts bool) (all []*suspect) {
+// suspectsOf returns the inferred columns that a network could memorize. These are categories with many rare values.
+// It returns nil if the table cannot be tested.
+func suspectsOf(given *CSV, t *profile.Table) (all []*suspect) {
 	spare := spareCells(t)
 	for at, c := range t.Columns {
-		words := int64(c.LeadingWords * float64(t.Rows-c.Missing))
 		switch {
 		case spare < 0, c.Task == profile.Multilabel:
 			return nil
@@ -59,37 +51,12 @@ func suspectsOf(given *CSV, t *profile.Table, keepTexts bool) (all []*suspect) {
 		// Rows without a value in this column are dropped. Ignoring the column would bring them back, and so change the
 		// split.
 		case given.Missing == "drop" && c.Missing > 0:
-		case c.Type == core.ColText && !keepTexts && words <= spare:
-			spare -= words
-			all = append(all, &suspect{Column: c, at: at, index: map[string]int32{}})
 		case c.Type != core.ColCategory && c.Type != core.ColID:
 		case c.Distinct >= minRareValues && t.Rows-c.Missing < maxRareRows*c.Distinct:
 			all = append(all, &suspect{Column: c, at: at})
 		}
 	}
 	return all
-}
-
-// addText appends a row that holds the distinct tokens of text. An empty text gets a special token, so that its absence
-// can predict the target too.
-func (s *suspect) addText(text string, o *CSV) {
-	var row []int32
-	add := func(word string) bool {
-		id, known := s.index[word]
-		if !known {
-			id = int32(len(s.index))
-			s.index[strings.Clone(word)] = id
-		}
-		row = append(row, id)
-		return true
-	}
-	core.TokenSplitter(o.Text).Each(text, add)
-	if len(row) == 0 {
-		add("")
-	}
-
-	slices.Sort(row)
-	s.words = append(s.words, slices.Compact(row))
 }
 
 // setValues prepares a category column for the test by treating each row's value as its only word.
@@ -109,13 +76,8 @@ func newNoiseTest(o *CSV, t *profile.Table, suspects []*suspect) *noiseTest {
 }
 
 func (n *noiseTest) add(rows *tablefile.Rows) {
-	if len(n.suspects) == 0 || !n.hold(rows) {
-		return
-	}
-	for _, s := range n.suspects {
-		if s.Type == core.ColText {
-			s.addText(rows.Field(s.at), n.opts)
-		}
+	if len(n.suspects) > 0 {
+		n.hold(rows)
 	}
 }
 
@@ -128,7 +90,7 @@ func (n *noiseTest) report(ctx context.Context, t *profile.Table, keepsPhrases b
 	useless := slices.DeleteFunc(n.useless(ctx), func(s *suspect) bool { return t.Columns[s.at].Type != s.Type })
 	texts = map[string]string{}
 	for _, s := range useless {
-		if keepsPhrases && s.Type != core.ColText && s.hasPhrases(t) {
+		if keepsPhrases && s.hasPhrases(t) {
 			texts[s.Name] = core.ColText
 		}
 	}
@@ -167,23 +129,18 @@ func (s *suspect) hasPhrases(t *profile.Table) bool {
 	return c.mayBeText() && c.sharesWords()
 }
 
-// ignore marks the column as ignored in t, and returns a warning that explains why. It removes earlier warnings about a
-// text column, because advice on how to read the text no longer applies.
+// ignore marks the column as ignored in t, and returns a warning that explains why.
 func (s *suspect) ignore(t *profile.Table) profile.Warning {
-	t.Warnings = slices.DeleteFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == s.Name && s.Type == core.ColText })
-
-	rare, kind := "values", s.Type
-	if s.Type == core.ColText {
-		rare = "words"
-	} else if s.HighCardinality && s.Distinct <= maxIDs {
+	kind := s.Type
+	if s.HighCardinality && s.Distinct <= maxIDs {
 		kind = core.ColID
 	}
 
 	c := &t.Columns[s.at]
 	c.Type, c.HighCardinality = core.ColIgnore, false
-	c.Reason = "rare " + rare + " that tell too little"
-	return profile.Warning{Column: s.Name, Message: fmt.Sprintf("the column is ignored: a model would memorize its rare %s, "+
-		"which tell too little about the target beyond the other columns; use %s to keep it", rare, remedy.Column(s.Name, kind))}
+	c.Reason = "rare values that tell too little"
+	return profile.Warning{Column: s.Name, Message: fmt.Sprintf("the column is ignored: a model would memorize its rare values, "+
+		"which tell too little about the target beyond the other columns; use %s to keep it", remedy.Column(s.Name, kind))}
 }
 
 // grouped merges more than three similar warnings into a single warning that lists all of their columns.
@@ -209,13 +166,11 @@ func (n *noiseTest) useless(ctx context.Context) []*suspect {
 	var names []string
 	for _, s := range n.suspects {
 		names = append(names, s.Name)
-		if s.Type != core.ColText {
-			s.setValues(n.column(s.Name))
-		}
+		s.setValues(n.column(s.Name))
 	}
 
 	// First test each column alone, against the part of the targets that the remaining inputs cannot explain.
-	left := slices.DeleteFunc(slices.Clone(n.suspects), n.isRelatedText)
+	left := slices.Clone(n.suspects)
 	pairs := stats.NewInteractions(n.rows, reviewRows)
 	responses := 0
 	for residuals, byOthers := range n.residuals(names) {
@@ -232,34 +187,6 @@ func (n *noiseTest) useless(ctx context.Context) []*suspect {
 	return slices.DeleteFunc(left, func(s *suspect) bool { return ctx.Err() != nil || n.helpsTogether(s, pairs, budget) })
 }
 
-// isRelatedText reports whether a text column should be kept even if it adds nothing beyond the other columns. A
-// network benefits from prose that predicts a target by itself, such as a review next to its rating.
-//
-// The test is more lenient if data are scarce. With very few rows, every text is kept. If the target's classes are
-// small, prose is always kept, and a shorter text only has to pass a weak test against all classes together.
-func (n *noiseTest) isRelatedText(s *suspect) bool {
-	if s.Type != core.ColText {
-		return false
-	}
-
-	prose := s.LeadingWords >= minProseWords
-	return n.rows < minTestedRows || slices.ContainsFunc(n.targets, func(target *heldColumn) bool {
-		small := target.hasSmallClasses()
-		if !small && !prose {
-			return false
-		}
-
-		var centered [][]float64
-		for _, y := range target.responses() {
-			centered = append(centered, stats.Residuals(y, nil))
-		}
-		if small {
-			return prose || stats.MayExplain(centered, s.words, len(s.index))
-		}
-		return slices.ContainsFunc(centered, func(y []float64) bool { return s.explained(y) >= s.requiredFraction() })
-	})
-}
-
 // explained returns the fraction of the variance of residuals that the column's words predict.
 func (s *suspect) explained(residuals []float64) float64 {
 	fraction, _ := stats.Explained([][]float64{residuals}, s.words, len(s.index))
@@ -267,14 +194,13 @@ func (s *suspect) explained(residuals []float64) float64 {
 }
 
 // requiredFraction returns the fraction of the residual variance that the column must explain to be worth keeping. The
-// threshold grows with the harm that memorization can do. For a text, the harm depends on how many of its words are
-// rare. For a category, it depends on the fraction of rows whose value occurs only once, because about the same
-// fraction of future rows will have an unknown value.
+// threshold grows with the harm that memorization can do. That harm depends on the fraction of rows whose value occurs
+// only once, because about the same fraction of future rows will have an unknown value.
 func (s *suspect) requiredFraction() float64 {
 	var rare, all float64
 	for _, count := range stats.CountTokens(s.words, len(s.index)) {
 		all += float64(count)
-		if count == 1 || count < maxRareWord && s.Type == core.ColText {
+		if count == 1 {
 			rare += float64(count)
 		}
 	}
@@ -286,15 +212,12 @@ func (s *suspect) requiredFraction() float64 {
 // The last argument is the fraction of the target's variance that the other columns explain. A model cannot lose more
 // than that by memorizing this column, so the column is always kept if it explains a larger fraction.
 func (n *noiseTest) helpsAlone(s *suspect, residuals []float64, byOthers float64) bool {
-	fraction := s.explained(residuals)
-	if s.Type != core.ColText {
-		if !n.column(s.Name).groups.Explains(residuals) {
-			return false
-		}
-		// groups.Explains has found an effect, and is the more sensitive test. If the effect was too small for
-		// s.explained to detect, assume the smallest fraction that s.explained can detect.
-		fraction = max(fraction, stats.MinExplained(n.rows))
+	if !n.column(s.Name).groups.Explains(residuals) {
+		return false
 	}
+	// groups.Explains has found an effect, and is the more sensitive test. If the effect was too small for s.explained to
+	// detect, assume the smallest fraction that s.explained can detect.
+	fraction := max(s.explained(residuals), stats.MinExplained(n.rows))
 	return fraction >= s.requiredFraction() || fraction > max(byOthers, 0)
 }
 
@@ -305,11 +228,6 @@ func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget 
 	own, requiredFraction := pairs.Tokens(s.words, len(s.index)), s.requiredFraction()
 
 	var partners [][]float64
-	for _, other := range n.suspects {
-		if other != s && other.Type == core.ColText && len(partners) <= budget {
-			partners = append(partners, pairs.Tokens(other.words, len(other.index)).Indicators()...)
-		}
-	}
 	for _, c := range n.inputs {
 		switch {
 		case c.name == s.Name || len(partners) > budget:
@@ -317,7 +235,7 @@ func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget 
 			partners = append(partners, pairs.Ranks(c.numbers))
 		default:
 			groups := pairs.Groups(c.groups)
-			if s.Type != core.ColText && pairs.ExplainedByBoth(own, groups, requiredFraction) {
+			if pairs.ExplainedByBoth(own, groups, requiredFraction) {
 				return true
 			}
 			budget-- // Count this column against the budget, even if its values are too rare to yield any 0/1 indicators.

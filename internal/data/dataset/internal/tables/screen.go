@@ -1,8 +1,6 @@
 package tables
 
 import (
-	"context"
-	"io"
 	"iter"
 	"math"
 	"slices"
@@ -26,41 +24,6 @@ type heldColumn struct {
 	numbers    []float64
 	groups     stats.Factor
 	index      map[string]int32
-}
-
-// Uninformative returns those of the given category or id columns that do not help to predict any target. A column
-// helps if it explains some of the residuals of an additive model of the other numeric, date and category columns. The
-// function loads the training rows into memory. The targets must be numbers or classes.
-func Uninformative(ctx context.Context, o *CSV, e *core.Env, train core.Split, columns []string) ([]string, error) {
-	s, err := csvSource{WithDefaults(o), e, train}.assign(ctx)
-	if err != nil {
-		return nil, err
-	}
-	rows, err := s.namedRows(ctx, "screening")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	held := newHeldTable(s.opts, rows.Names)
-	for err = rows.Next(); err == nil; err = rows.Next() {
-		held.hold(rows)
-	}
-	if err != io.EOF {
-		return nil, err
-	}
-
-	left := slices.Clone(columns)
-	for residuals := range held.residuals(columns) {
-		left = slices.DeleteFunc(left, func(name string) bool {
-			c := held.column(name)
-			return c != nil && c.index != nil && c.groups.Explains(residuals)
-		})
-		if len(left) == 0 {
-			break
-		}
-	}
-	return left, ctx.Err()
 }
 
 // heldTable holds the numeric, date, category and id columns of a table in memory. It includes only the rows that have
@@ -167,18 +130,6 @@ func (c *heldColumn) add(rows *tablefile.Rows, dates string) {
 		v = math.NaN()
 	}
 	c.numbers = append(c.numbers, v)
-}
-
-// hasSmallClasses reports whether c is a class target in which at most one class has enough rows for a strict
-// statistical test of words.
-func (c *heldColumn) hasSmallClasses() bool {
-	large := 0
-	for _, rows := range stats.CountTokens([][]int32{c.groups.Of}, c.groups.Groups) {
-		if rows >= minTestedRows/2 {
-			large++
-		}
-	}
-	return c.index != nil && large < 2
 }
 
 // responses converts a target column into numeric vectors for regression. A numeric target yields its values and also
