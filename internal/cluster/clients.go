@@ -59,8 +59,8 @@ func (w ClientWait) Cause() Cause {
 	return c
 }
 
-// Reason returns a message for users about what the job is waiting for. Clients and coordinators of release 0.8 parse
-// this message in the same way as causeOfOldReason, so its wording matters.
+// Reason returns a message for users about what the job is waiting for. A cluster that still writes an old
+// version of the log stores only this message, and causeOfOldReason parses it, so its wording matters.
 func (w ClientWait) Reason() string {
 	const lost = "waiting for its client, which is not connected"
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/labels"
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
 // This file determines which workers are eligible for a job. A worker is eligible if it has the job's labels, supports
@@ -171,10 +170,6 @@ func (p *planner) unsuitable(j *Job) string {
 	return ""
 }
 
-// prefixLevel is the feature level of a job with a shared prefix. Most jobs that fine-tune a language model get one by
-// default, so their users do not know why older workers are unsuitable.
-const prefixLevel = 13
-
 // outdatedNote returns a suffix for the status message of a waiting job. It lists the workers that j could use if they
 // ran a newer release, and is "" if there are none.
 func (p *planner) outdatedNote(j *Job) string {
@@ -191,10 +186,5 @@ func (p *planner) outdatedNote(j *Job) string {
 	if len(ids) == 0 {
 		return ""
 	}
-
-	note := "; too old for this job until upgraded: " + firstNames(ids)
-	if j.MinLevel == prefixLevel {
-		note += "; workers of release 0.10 cannot compute a shared prompt, so if the job has one, submit it again with " + remedy.Set("shared_prefix", false)
-	}
-	return note
+	return "; too old for this job until upgraded: " + firstNames(ids)
 }

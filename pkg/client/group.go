@@ -42,7 +42,7 @@ func (c *Client) DismissCoordinator(ctx context.Context, id string) (unaware boo
 // snapshot.
 func (c *Client) Backup(ctx context.Context) (state []byte, jobs int64, err error) {
 	err = c.manage(ctx, func(ctx context.Context, g pb.GroupClient) error {
-		stream, err := g.Backup(ctx, &pb.BackupRequest{IgnoresUnknownFields: true})
+		stream, err := g.Backup(ctx, &pb.BackupRequest{})
 		if err != nil {
 			return err
 		}

@@ -72,8 +72,8 @@ func TestOptimizerStateNeedsALease(t *testing.T) {
 		g.submit("c1", "a")
 
 		_, err := pb.NewJobsClient(g.dial("c1")).Submit(g.ctx(), &pb.SubmitRequest{JobYaml: []byte("name: b"), WithOptimizer: true})
-		if status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "Upgrade the client") {
-			t.Errorf("a request as release 0.8 sends it: %v", err)
+		if status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "set wants_lease") {
+			t.Errorf("a request without a lease: %v", err)
 		}
 	})
 }

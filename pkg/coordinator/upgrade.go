@@ -11,8 +11,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/base/edition"
-	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -112,9 +110,7 @@ func (c *Coordinator) canQueue(ctx context.Context, op *cluster.Submit) error {
 	}
 	// Try to raise the cluster's log version now, because a newly created cluster may not have raised it yet.
 	if err := c.upgrade(ctx); err != nil && c.fsm.Allows(op) != nil {
-		return fmt.Errorf("%w, and this job needs lockstep %s on every coordinator: %w. "+
-			"A job that needs the upgrade only for its mixed or int8 precision can run now with the older arithmetic: use %s",
-			cluster.ErrLogVersion, buildinfo.Number, err, remedy.Set("edition", edition.First))
+		return fmt.Errorf("%w, and this job needs lockstep %s on every coordinator: %w", cluster.ErrLogVersion, buildinfo.Number, err)
 	}
 	return nil
 }

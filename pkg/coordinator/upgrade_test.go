@@ -57,7 +57,6 @@ func TestLogVersionWaitsForAllCoordinators(t *testing.T) {
 		refuses("c3 does not answer")
 		g.start("c3", nil)
 		refuses("c3 runs lockstep")
-		refuses("edition=9")
 
 		g.stop("c3")
 		g.adapt = nil

@@ -22,21 +22,6 @@ import (
 //   - the number of recent steps for which the rank has metrics
 const agreeWords = 6
 
-// release011Marker identifies the workers of release 0.11. Before training, the ranks compare their training states by
-// all-reducing a vector with agreeWords values per rank. A worker of release 0.11 adds the marker to the last value of
-// each rank, and later releases do not.
-//
-// The same value also holds a count of steps. The marker is larger than the maximum count, reporterPoints, so the two
-// can be separated.
-const release011Marker = 1 << 16
-
-// stagesVote is a marker with which a worker announces that it can all-gather the Muon optimizer's updates in stages.
-// Every worker adds it to the same values as release011Marker. This release always uses stages, but a worker of release
-// 0.11 uses them only if it counts a vote from every rank.
-//
-// The sum of these markers stays below release011Marker, so the two can be separated.
-const stagesVote = 1
-
 // agree brings all ranks to the most advanced training state that any of them has.
 //
 // Each rank writes its position into its own slots of a vector, and one all-reduce gives the whole vector to every
@@ -103,23 +88,15 @@ func (g *generation) share(ctx context.Context, at position, holders, behind []i
 // whose state is at that position, and the remaining ranks.
 //
 // It also chooses the rank that reports progress: of the most advanced ranks, the one that has metrics for the most
-// steps. Finally, it finds out whether any rank runs release 0.11.
+// steps.
 func (g *generation) furthest(ctx context.Context) (best position, holders, behind []int, err error) {
 	words := make([]int32, agreeWords*len(g.members))
 	if r := g.replica; r.held {
 		copy(words[agreeWords*g.rank:], []int32{1, int32(r.at.Epoch), int32(r.at.Step), int32(r.at.Attempt), int32(r.at.Edition), int32(g.reporter.measured(g.task, r.at))})
 	}
-	// Announce the protocol features that this release supports, by adding their markers to the last value of every
-	// rank. That value also holds the number of steps for which the rank has metrics.
-	own := &words[agreeWords*g.rank+5]
-	measured := *own
-	for rank := range g.members {
-		words[agreeWords*rank+5] += stagesVote
-	}
 	if err := g.ring.SumInt32(ctx, words); err != nil {
 		return best, nil, nil, broken(g.members, fmt.Errorf("the workers could not agree on the step to continue from: %w", err))
 	}
-	g.hasRelease011 = *own-measured >= release011Marker
 	if g.allowStripes != nil {
 		g.allowStripes()
 	}

@@ -69,12 +69,6 @@ func checkpointDue(unsaved, step, pause time.Duration, epochEnded bool) bool {
 
 func (g *generation) savesByTime() bool { return g.task.checkpointEvery == 0 }
 
-// savesEveryEpoch reports whether the ring has a worker of release 0.11 that saves this job after every epoch, however
-// short the epoch is. A checkpoint includes an all-reduce, so the other ranks must do the same.
-func (g *generation) savesEveryEpoch() bool {
-	return g.hasRelease011 && g.savesByTime() && g.replica.bytes <= smallState
-}
-
 // expectedPause estimates how much training time the next checkpoint will cost. The estimate includes hashing the file
 // in the background, because that takes a core away from training.
 func (s *saver) expectedPause(r *replica) time.Duration {

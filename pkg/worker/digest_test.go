@@ -2,7 +2,6 @@ package worker
 
 import (
 	"math"
-	"slices"
 	"sync"
 	"testing"
 
@@ -78,38 +77,4 @@ func TestDigestInRing(t *testing.T) {
 		})
 	}
 	ranks.Wait()
-}
-
-// Each rank in turn plays a worker of release 0.11, and at last none does. That worker must get the others' votes for
-// stages, and they must save a small state after every epoch, as it does.
-func TestRingWithRelease011(t *testing.T) {
-	members := []*pb.Member{{WorkerId: "w0"}, {WorkerId: "w1"}, {WorkerId: "w2"}}
-	for old := range len(members) + 1 {
-		shared := &simRing{broken: make(chan struct{}), members: []string{"w0", "w1", "w2"}}
-		var ranks sync.WaitGroup
-		for rank := range members {
-			process, _ := (&simWorker{}).newProcess()
-			r, _ := rampReplica(16)
-			g := &generation{rank: rank, members: members, ring: &simSeat{shared, rank, process}, replica: r, task: &task{}, reporter: &reporter{}}
-			ranks.Go(func() {
-				if rank != old {
-					if _, _, _, err := g.furthest(t.Context()); err != nil {
-						t.Errorf("rank %d with old rank %d: %v", rank, old, err)
-					}
-					if got, want := g.savesEveryEpoch(), old < len(members); got != want {
-						t.Errorf("rank %d with old rank %d: saves after every epoch: %t, want %t", rank, old, got, want)
-					}
-					return
-				}
-
-				words := slices.Repeat([]int32{0, 0, 0, 0, 0, 1<<16 + 1}, len(members))
-				words[6*rank+5] += reporterPoints
-				err := g.ring.SumInt32(t.Context(), words)
-				if votes := int(words[6*rank+5]-reporterPoints) % (1 << 16); err != nil || votes != len(members) {
-					t.Errorf("old rank %d counts %d votes: %v", old, votes, err)
-				}
-			})
-		}
-		ranks.Wait()
-	}
 }

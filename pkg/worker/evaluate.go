@@ -83,7 +83,7 @@ func (g *generation) endEpoch(ctx, softStop context.Context, stopped bool) error
 	r.endEpoch(result, g.task.span)
 	g.reporter.extend(g.span())
 	g.reporter.epoch(r.at, r.history)
-	due := g.savesEveryEpoch() || !g.savesByTime() && result.GlobalStep%g.task.checkpointEvery == 0
+	due := !g.savesByTime() && result.GlobalStep%g.task.checkpointEvery == 0
 	if !due || g.task.span.over(r.at) {
 		return nil
 	}

@@ -50,8 +50,6 @@ type generation struct {
 	assignment *pb.Assignment
 	// reportsProgress is true on the one rank that reports the job's progress to the coordinator and uploads the model.
 	reportsProgress bool
-	// hasRelease011 is true if a worker in the ring runs release 0.11.
-	hasRelease011 bool
 	// allowStripes lets the ring split long all-reduces over several connections (see
 	// [allreduce.Ring.AllowPackedStripes]). It is nil if the ring is not an *allreduce.Ring.
 	allowStripes func()

@@ -56,7 +56,7 @@ func (g *generation) between(ctx, softStop context.Context) error {
 	epochEnded := p.epochEnded
 	p.epochEnded = false
 	evaluates := g.task.epochEnd != nil && g.replica.at.Step == g.span().stepsIn(g.replica.at.Epoch)
-	due := p.steps >= p.distance || evaluates || epochEnded && (p.distance == 1 || g.savesByTime() && !g.savesEveryEpoch())
+	due := p.steps >= p.distance || evaluates || epochEnded && (p.distance == 1 || g.savesByTime())
 	if !due {
 		// The ranks do not synchronize at this step. If this rank has been asked to stop, it leaves without notifying
 		// the others. They may then begin one more step in vain. That costs little, because synchronization is skipped

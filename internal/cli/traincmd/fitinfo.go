@@ -22,9 +22,6 @@ type fitInfo struct {
 	// a complete job, so this program does not add those fields later. They must not change, or trainings that were
 	// interrupted under release 0.8 could not be resumed.
 	Precisions map[string]map[string]int `json:"precisions"`
-	// Follows is always true. The Python package of release 0.11 follows the changes that a callback makes only if it
-	// is set.
-	Follows bool `json:"follows"`
 }
 
 // NewFitInfo returns the hidden `lockstep fit-info` command, which the Python package calls. It takes a job name and
@@ -37,7 +34,7 @@ func NewFitInfo(r job.Reader) *cobra.Command {
 		Args:   cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			quantized := map[string]int{"edition": edition.OutlierChannels.Since()}
-			info := fitInfo{Precisions: map[string]map[string]int{"mixed": quantized, "int8": quantized}, Follows: true}
+			info := fitInfo{Precisions: map[string]map[string]int{"mixed": quantized, "int8": quantized}}
 
 			if store.Dir == "" {
 				// Ignore the error, because `lockstep train` warns if there is no checkpoint folder.

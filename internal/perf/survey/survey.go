@@ -36,7 +36,7 @@ type Cluster struct {
 	// Cores is the median thread count of the workers that are not slow.
 	Cores int
 	// Speeds holds each worker's speed per core in operations per second, the fastest first. The values are scaled as
-	// if all workers had the same number of cores, Cluster.Cores. Coordinators of release 0.9 leave the slice empty.
+	// if all workers had the same number of cores, Cluster.Cores.
 	Speeds []float64
 	// BitsPerSecond is the rate of the slowest link.
 	BitsPerSecond int64

@@ -29,7 +29,7 @@ type callKind string
 
 const (
 	plainCall    callKind = "plain"   // only watches, as submit does
-	pollingCall  callKind = "polling" // also polls for the optimizer's state, as fit of release 0.11 does
+	pollingCall  callKind = "polling" // also polls, but has no callbacks
 	callbackCall callKind = "callback"
 	fedCall      callKind = "fed"
 )

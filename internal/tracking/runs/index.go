@@ -283,7 +283,7 @@ func (x *Index) row(f file) *Row {
 	row.Begun, row.Ended, row.Lost = begun(r).UnixMicro(), r.Ended(), r.Ended() && !b.Run.Ended()
 
 	summary := r.Summary()
-	job, _ := x.store.Job(f.id) // A coordinator of release 0.11 lists runs without their job files.
+	job, _ := x.store.Job(f.id) // A run whose job file is missing is listed without its settings.
 	summary.Settings, summary.Overridden = x.lister.listed(job, r.Overrides())
 	row.Text, _ = json.Marshal(summary) // A Summary can always be marshaled.
 	return row

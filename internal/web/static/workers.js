@@ -87,7 +87,7 @@ function groupRow(toggle, { title, members }) {
   h('td', { colSpan: 6 }, contention(alive) || (slowest && computing(slowest) > stragglerFactor * mean(computing) ? `straggler: ${slowest.id}` : '')));
 }
 
-// machines groups workers by their machine. A worker of release 0.10 does not name its machine, and counts as one.
+// machines groups workers by their machine. A worker that cannot identify its machine counts as one.
 const machines = (workers) => [...Map.groupBy(workers, (w) => w.machine || w).values()];
 
 // cores counts the logical CPUs that the workers of one machine may use.

@@ -80,7 +80,7 @@ type workerTimeline struct {
 type phases struct {
 	data, passes, waiting, update float64
 
-	work float64 // work is the worker's load per step, in records of average length. Workers of release 0.8 report 0.
+	work float64 // work is the worker's load per step, in records of average length.
 	// waits holds the time that each step waited for the all-reduce, divided by the number of steps. The entries
 	// therefore add up to the average wait per step, which is stored in the field named waiting.
 	waits []float64

@@ -45,11 +45,7 @@ type trials struct {
 func (t *trials) submit(ctx context.Context, workers int) (*pb.SubmitResponse, error) {
 	r := proto.CloneOf(t.request)
 	r.Benchmark, r.ValidateOnly = &pb.Benchmark{Steps: int32(t.steps), Workers: int32(workers)}, workers == 0
-	answer, err := t.conn.Queue(ctx, t.spec, r)
-	if err == nil && answer.Benchmark == nil {
-		err = errors.New("the leader runs release 0.8 or older, which cannot measure a job: upgrade all coordinators")
-	}
-	return answer, err
+	return t.conn.Queue(ctx, t.spec, r)
 }
 
 // run runs the benchmark's job on the given number of workers, and measures it. It always deletes the job afterwards,

@@ -7,11 +7,12 @@
 package lockstepv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -86,11 +87,8 @@ type PollFeedResponse struct {
 	// at step 0, or if the hash is unknown.
 	BatchesSha256 string `protobuf:"bytes,4,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
 	// The free space in the job's batch buffer. While fewer bytes than this are in flight, the client may start another
-	// Append without waiting for the earlier calls to return. Coordinators of release 0.8 send 0.
-	FreeBytes int64 `protobuf:"varint,5,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
-	// True if all coordinators accept packed (losslessly compressed) batches, and accept crc32c instead of a shard's
-	// SHA-256.
-	Packed        bool `protobuf:"varint,6,opt,name=packed,proto3" json:"packed,omitempty"`
+	// Append without waiting for the earlier calls to return.
+	FreeBytes     int64 `protobuf:"varint,5,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -158,13 +156,6 @@ func (x *PollFeedResponse) GetFreeBytes() int64 {
 		return x.FreeBytes
 	}
 	return 0
-}
-
-func (x *PollFeedResponse) GetPacked() bool {
-	if x != nil {
-		return x.Packed
-	}
-	return false
 }
 
 // AppendBatchesRequest is one message of a Feed.Append stream. The first message describes the shard of batches, and
@@ -600,7 +591,7 @@ const file_lockstep_v1_feed_proto_rawDesc = "" +
 	"\x16lockstep/v1/feed.proto\x12\vlockstep.v1\x1a\x17lockstep/v1/files.proto\">\n" +
 	"\x0fPollFeedRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05lease\x18\x02 \x01(\x04R\x05lease\"\xbb\x01\n" +
+	"\x05lease\x18\x02 \x01(\x04R\x05lease\"\xa9\x01\n" +
 	"\x10PollFeedResponse\x12\x12\n" +
 	"\x04next\x18\x01 \x01(\x03R\x04next\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x1f\n" +
@@ -608,8 +599,7 @@ const file_lockstep_v1_feed_proto_rawDesc = "" +
 	"lastSha256\x12%\n" +
 	"\x0ebatches_sha256\x18\x04 \x01(\tR\rbatchesSha256\x12\x1d\n" +
 	"\n" +
-	"free_bytes\x18\x05 \x01(\x03R\tfreeBytes\x12\x16\n" +
-	"\x06packed\x18\x06 \x01(\bR\x06packed\"\x97\x02\n" +
+	"free_bytes\x18\x05 \x01(\x03R\tfreeBytesJ\x04\b\x06\x10\a\"\x97\x02\n" +
 	"\x14AppendBatchesRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1d\n" +
 	"\n" +

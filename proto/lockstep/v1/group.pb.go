@@ -9,12 +9,13 @@
 package lockstepv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -382,12 +383,9 @@ func (x *RemoveResponse) GetUnaware() bool {
 }
 
 type BackupRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Set this for coordinators of release 0.11, which otherwise write a format for the commands of 0.3 to 0.5. Later
-	// coordinators ignore it.
-	IgnoresUnknownFields bool `protobuf:"varint,1,opt,name=ignores_unknown_fields,json=ignoresUnknownFields,proto3" json:"ignores_unknown_fields,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupRequest) Reset() {
@@ -418,13 +416,6 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_group_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *BackupRequest) GetIgnoresUnknownFields() bool {
-	if x != nil {
-		return x.IgnoresUnknownFields
-	}
-	return false
 }
 
 type BackupResponse struct {
@@ -1044,9 +1035,8 @@ const file_lockstep_v1_group_proto_rawDesc = "" +
 	"\rRemoveRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"*\n" +
 	"\x0eRemoveResponse\x12\x18\n" +
-	"\aunaware\x18\x01 \x01(\bR\aunaware\"E\n" +
-	"\rBackupRequest\x124\n" +
-	"\x16ignores_unknown_fields\x18\x01 \x01(\bR\x14ignoresUnknownFields\":\n" +
+	"\aunaware\x18\x01 \x01(\bR\aunaware\"\x15\n" +
+	"\rBackupRequestJ\x04\b\x01\x10\x02\":\n" +
 	"\x0eBackupResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\fR\x05state\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\"U\n" +

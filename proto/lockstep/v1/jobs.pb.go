@@ -827,8 +827,7 @@ type SubmitRequest struct {
 	// If true, the cluster prepares and queues the job even if the client disconnects before this call returns.
 	//
 	// The field has a different meaning in a request to Uploads.CheckRoom. There it promises that the client sends
-	// heartbeats with Pending.Announce, which keep the disk space reserved. Coordinators of release 0.9 ignore this
-	// field.
+	// heartbeats with Pending.Announce, which keep the disk space reserved.
 	Detach bool `protobuf:"varint,62,opt,name=detach,proto3" json:"detach,omitempty"`
 	// If true, the job pauses after each epoch until its owner decides whether to continue. See the Supervision service.
 	Supervised    bool           `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
@@ -861,8 +860,7 @@ type SubmitRequest struct {
 	// If true, the response omits the notes that compare the job with the cluster's workers. It is meant for temporary
 	// clusters.
 	OmitClusterNotes bool `protobuf:"varint,41,opt,name=omit_cluster_notes,json=omitClusterNotes,proto3" json:"omit_cluster_notes,omitempty"`
-	// If set, the job runs only its first few steps, to measure its speed. Coordinators of release 0.8 ignore this field
-	// and do not set SubmitResponse.benchmark.
+	// If set, the job runs only its first few steps, to measure its speed.
 	Benchmark *Benchmark `protobuf:"bytes,50,opt,name=benchmark,proto3" json:"benchmark,omitempty"`
 	// If true, the response includes a lease, a token that identifies the caller as the client that controls the job. The
 	// caller must send the lease with later requests for the job, and call Calls.Collect once it has saved the result. If
@@ -1308,13 +1306,10 @@ type SubmitResponse struct {
 	Benchmark *BenchmarkEstimate `protobuf:"bytes,50,opt,name=benchmark,proto3" json:"benchmark,omitempty"`
 	// A token that identifies the caller as the client that controls the job. It is set if the request had wants_lease.
 	// Once another client has attached, any request that tries to change the job with this lease fails with the error
-	// detail Replaced. The lease is 0 until all coordinators run release 0.9 or newer.
+	// detail Replaced.
 	Lease uint64 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`
 	// True if the request has attached to a job that has already succeeded.
-	Finished bool `protobuf:"varint,6,opt,name=finished,proto3" json:"finished,omitempty"`
-	// True if the cluster supports the request fields SubmitRequest.follows and StepCallbacks.scaled, and so has not
-	// ignored them. That requires all coordinators to run release 0.10 or newer.
-	KnowsFollows  bool `protobuf:"varint,7,opt,name=knows_follows,json=knowsFollows,proto3" json:"knows_follows,omitempty"`
+	Finished      bool `protobuf:"varint,6,opt,name=finished,proto3" json:"finished,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1394,13 +1389,6 @@ func (x *SubmitResponse) GetLease() uint64 {
 func (x *SubmitResponse) GetFinished() bool {
 	if x != nil {
 		return x.Finished
-	}
-	return false
-}
-
-func (x *SubmitResponse) GetKnowsFollows() bool {
-	if x != nil {
-		return x.KnowsFollows
 	}
 	return false
 }
@@ -2281,7 +2269,7 @@ type DownloadRequest struct {
 	// If true, the download is not the model but the optimizer's final state. See Job.optimizer_sha256.
 	Optimizer bool `protobuf:"varint,4,opt,name=optimizer,proto3" json:"optimizer,omitempty"`
 	// If true and the job has not succeeded, the download is the model of the job's last checkpoint. A worker writes that
-	// model, so one must be alive. This needs release 0.11, and cannot be combined with the three fields above.
+	// model, so one must be alive. This cannot be combined with the three fields above.
 	Unfinished    bool `protobuf:"varint,5,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2354,7 +2342,7 @@ func (x *DownloadRequest) GetUnfinished() bool {
 
 type DownloadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The next piece of the file. Since release 0.10, every piece but the last has a length that is a multiple of 3, so
+	// The next piece of the file. Every piece but the last has a length that is a multiple of 3, so
 	// that JSON clients can concatenate the base64 strings.
 	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	// The length of the whole file in bytes. It is set only in the first message that has data. Empty messages may
@@ -2835,7 +2823,6 @@ type Job struct {
 	// for the loader".
 	FeedLimit string `protobuf:"bytes,38,opt,name=feed_limit,json=feedLimit,proto3" json:"feed_limit,omitempty"`
 	// What the job is waiting for, in machine-readable form. It is set only for the causes that Wait.Kind lists.
-	// Coordinators of release 0.8 do not set it, and give only the text in the "reason" field.
 	Wait *Wait `protobuf:"bytes,39,opt,name=wait,proto3" json:"wait,omitempty"`
 	// True if another client has taken over the job from the caller. Only Jobs.Watch sets it, and only for a caller that
 	// has set WatchRequest.attends.
@@ -2851,10 +2838,10 @@ type Job struct {
 	//
 	// Until the job has succeeded, this is the epoch that would provide the model if the job ended now. It is not set
 	// before the first epoch has finished. Its refit_steps field is always filled in, which is not so for the entries of
-	// Job.history. Leaders of release 0.9 or older do not set this field.
+	// Job.history.
 	Result *EpochResult `protobuf:"bytes,43,opt,name=result,proto3" json:"result,omitempty"`
 	// True if the client that submitted the job has confirmed that it has saved the result, or if another job continues
-	// the training. A plain download does not set it. Leaders of release 0.10 or older do not set it either.
+	// the training. A plain download does not set it.
 	Collected     bool `protobuf:"varint,44,opt,name=collected,proto3" json:"collected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3361,7 +3348,7 @@ type Worker struct {
 	Incompatible string `protobuf:"bytes,19,opt,name=incompatible,proto3" json:"incompatible,omitempty"`
 	// True if the worker is not alive because it was shut down on purpose.
 	Stopped bool `protobuf:"varint,20,opt,name=stopped,proto3" json:"stopped,omitempty"`
-	// An opaque ID that is the same for all workers on one machine. It is empty for workers of release 0.10 or older.
+	// An opaque ID that is the same for all workers on one machine.
 	Machine string `protobuf:"bytes,21,opt,name=machine,proto3" json:"machine,omitempty"`
 	// The numbers of the machine's logical CPUs on which the worker may run.
 	Cpus          []int32 `protobuf:"varint,22,rep,packed,name=cpus,proto3" json:"cpus,omitempty"`
@@ -3649,7 +3636,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x11BenchmarkEstimate\x12!\n" +
 	"\fstep_seconds\x18\x01 \x03(\x01R\vstepSeconds\x12\x1f\n" +
 	"\vround_steps\x18\x02 \x01(\x05R\n" +
-	"roundSteps\"\x8c\x02\n" +
+	"roundSteps\"\xed\x01\n" +
 	"\x0eSubmitResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05notes\x18\x02 \x03(\tR\x05notes\x12\x1c\n" +
@@ -3657,8 +3644,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\battached\x18\x04 \x01(\bR\battached\x12<\n" +
 	"\tbenchmark\x182 \x01(\v2\x1e.lockstep.v1.BenchmarkEstimateR\tbenchmark\x12\x14\n" +
 	"\x05lease\x18\x05 \x01(\x04R\x05lease\x12\x1a\n" +
-	"\bfinished\x18\x06 \x01(\bR\bfinished\x12#\n" +
-	"\rknows_follows\x18\a \x01(\bR\fknowsFollows\"t\n" +
+	"\bfinished\x18\x06 \x01(\bR\bfinishedJ\x04\b\a\x10\b\"t\n" +
 	"\vListRequest\x12\x14\n" +
 	"\x05paged\x18\x01 \x01(\bR\x05paged\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x16\n" +

@@ -11,6 +11,7 @@ package lockstepv1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -675,7 +676,7 @@ const (
 //
 // Audience: users.
 type RunFilesClient interface {
-	// Runs streams the files in which the leader has recorded the settings and metrics of jobs. It needs release 0.11.
+	// Runs streams the files in which the leader has recorded the settings and metrics of jobs.
 	Runs(ctx context.Context, in *RunsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RunsResponse], error)
 }
 
@@ -714,7 +715,7 @@ type RunFiles_RunsClient = grpc.ServerStreamingClient[RunsResponse]
 //
 // Audience: users.
 type RunFilesServer interface {
-	// Runs streams the files in which the leader has recorded the settings and metrics of jobs. It needs release 0.11.
+	// Runs streams the files in which the leader has recorded the settings and metrics of jobs.
 	Runs(*RunsRequest, grpc.ServerStreamingServer[RunsResponse]) error
 	mustEmbedUnimplementedRunFilesServer()
 }
@@ -904,7 +905,7 @@ const (
 //
 // Pending manages the jobs that are not queued yet, because their files are still being uploaded or preprocessed.
 // Jobs.List and Jobs.Get do not return these jobs. Jobs.Cancel and History.Delete accept their IDs, and Jobs.Watch
-// waits until they are queued. Any coordinator of release 0.10 or newer can be called.
+// waits until they are queued. Any coordinator can be called.
 //
 // Audience: users.
 type PendingClient interface {
@@ -963,7 +964,7 @@ func (c *pendingClient) Withdraw(ctx context.Context, in *WithdrawRequest, opts 
 //
 // Pending manages the jobs that are not queued yet, because their files are still being uploaded or preprocessed.
 // Jobs.List and Jobs.Get do not return these jobs. Jobs.Cancel and History.Delete accept their IDs, and Jobs.Watch
-// waits until they are queued. Any coordinator of release 0.10 or newer can be called.
+// waits until they are queued. Any coordinator can be called.
 //
 // Audience: users.
 type PendingServer interface {
@@ -1102,8 +1103,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Calls lets a program confirm that it has received the result of the job that it was waiting for. Any coordinator of
-// release 0.9 or newer can be called.
+// Calls lets a program confirm that it has received the result of the job that it was waiting for. Any coordinator
+// can be called.
 //
 // Audience: users.
 type CallsClient interface {
@@ -1134,8 +1135,8 @@ func (c *callsClient) Collect(ctx context.Context, in *CollectRequest, opts ...g
 // All implementations must embed UnimplementedCallsServer
 // for forward compatibility.
 //
-// Calls lets a program confirm that it has received the result of the job that it was waiting for. Any coordinator of
-// release 0.9 or newer can be called.
+// Calls lets a program confirm that it has received the result of the job that it was waiting for. Any coordinator
+// can be called.
 //
 // Audience: users.
 type CallsServer interface {

@@ -8,6 +8,7 @@ package lockstepv1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -26,8 +27,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Planning reports the capacity of a cluster, so that a client can fill in the scale field of a job. It requires a
-// leader of release 0.9 or newer.
+// Planning reports the capacity of a cluster, so that a client can fill in the scale field of a job.
 //
 // Audience: users.
 type PlanningClient interface {
@@ -58,8 +58,7 @@ func (c *planningClient) Survey(ctx context.Context, in *SurveyRequest, opts ...
 // All implementations must embed UnimplementedPlanningServer
 // for forward compatibility.
 //
-// Planning reports the capacity of a cluster, so that a client can fill in the scale field of a job. It requires a
-// leader of release 0.9 or newer.
+// Planning reports the capacity of a cluster, so that a client can fill in the scale field of a job.
 //
 // Audience: users.
 type PlanningServer interface {
@@ -142,8 +141,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LinkMeter lets the leader ask a worker to measure its network link to another worker. Workers of release 0.9 or newer
-// serve it.
+// LinkMeter lets the leader ask a worker to measure its network link to another worker.
 //
 // Audience: internal.
 type LinkMeterClient interface {
@@ -173,8 +171,7 @@ func (c *linkMeterClient) Measure(ctx context.Context, in *MeasureLinkRequest, o
 // All implementations must embed UnimplementedLinkMeterServer
 // for forward compatibility.
 //
-// LinkMeter lets the leader ask a worker to measure its network link to another worker. Workers of release 0.9 or newer
-// serve it.
+// LinkMeter lets the leader ask a worker to measure its network link to another worker.
 //
 // Audience: internal.
 type LinkMeterServer interface {

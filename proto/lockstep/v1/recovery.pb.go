@@ -9,12 +9,13 @@
 package lockstepv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -77,8 +78,6 @@ type ReportResponse struct {
 	// The workers that joined with a token but have not reported to this leader yet. More records may be recovered when
 	// they reconnect.
 	AbsentWorkers []string `protobuf:"bytes,7,rep,name=absent_workers,json=absentWorkers,proto3" json:"absent_workers,omitempty"`
-	// Always empty. It listed the workers of release 0.6, which are now refused.
-	OldWorkers []string `protobuf:"bytes,8,rep,name=old_workers,json=oldWorkers,proto3" json:"old_workers,omitempty"`
 	// The unfinished jobs and searches whose uploaded data the leader does not have.
 	MissingUploads []string `protobuf:"bytes,9,rep,name=missing_uploads,json=missingUploads,proto3" json:"missing_uploads,omitempty"`
 	// The unfinished jobs whose checkpoints, if they still exist, are only on workers.
@@ -162,13 +161,6 @@ func (x *ReportResponse) GetOrphans() []*OrphanedModel {
 func (x *ReportResponse) GetAbsentWorkers() []string {
 	if x != nil {
 		return x.AbsentWorkers
-	}
-	return nil
-}
-
-func (x *ReportResponse) GetOldWorkers() []string {
-	if x != nil {
-		return x.OldWorkers
 	}
 	return nil
 }
@@ -395,7 +387,7 @@ var File_lockstep_v1_recovery_proto protoreflect.FileDescriptor
 const file_lockstep_v1_recovery_proto_rawDesc = "" +
 	"\n" +
 	"\x1alockstep/v1/recovery.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x0f\n" +
-	"\rReportRequest\"\xb5\x04\n" +
+	"\rReportRequest\"\x9a\x04\n" +
 	"\x0eReportResponse\x121\n" +
 	"\tcame_back\x18\x01 \x03(\v2\x14.lockstep.v1.FindingR\bcameBack\x12*\n" +
 	"\x05found\x18\x02 \x03(\v2\x14.lockstep.v1.FindingR\x05found\x12(\n" +
@@ -403,15 +395,13 @@ const file_lockstep_v1_recovery_proto_rawDesc = "" +
 	"\x0emissing_models\x18\x04 \x03(\v2..lockstep.v1.ReportResponse.MissingModelsEntryR\rmissingModels\x12)\n" +
 	"\x10missing_datasets\x18\x05 \x03(\tR\x0fmissingDatasets\x124\n" +
 	"\aorphans\x18\x06 \x03(\v2\x1a.lockstep.v1.OrphanedModelR\aorphans\x12%\n" +
-	"\x0eabsent_workers\x18\a \x03(\tR\rabsentWorkers\x12\x1f\n" +
-	"\vold_workers\x18\b \x03(\tR\n" +
-	"oldWorkers\x12'\n" +
+	"\x0eabsent_workers\x18\a \x03(\tR\rabsentWorkers\x12'\n" +
 	"\x0fmissing_uploads\x18\t \x03(\tR\x0emissingUploads\x12/\n" +
 	"\x13missing_checkpoints\x18\n" +
 	" \x03(\tR\x12missingCheckpoints\x1a@\n" +
 	"\x12MissingModelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\b\x10\t\"\xb0\x01\n" +
 	"\aFinding\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x12\n" +

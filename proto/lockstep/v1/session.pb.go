@@ -16,12 +16,13 @@
 package lockstepv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -2196,9 +2197,9 @@ type Release struct {
 	// The record of a succeeded job, sealed so that only coordinators can read or modify it. The worker stores it next to
 	// the model, so that a restored cluster can recover the job.
 	Receipt []byte `protobuf:"bytes,8,opt,name=receipt,proto3" json:"receipt,omitempty"`
-	// True if the job has ended or is unknown to the leader. Coordinators of release 0.8 do not set it.
+	// True if the job has ended or is unknown to the leader.
 	Ended bool `protobuf:"varint,9,opt,name=ended,proto3" json:"ended,omitempty"`
-	// True if the job has succeeded. Coordinators of release 0.8 do not set it.
+	// True if the job has succeeded.
 	Succeeded     bool `protobuf:"varint,10,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

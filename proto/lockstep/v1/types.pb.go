@@ -9,12 +9,13 @@
 package lockstepv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -518,7 +519,7 @@ func (x *EpochResult) GetPoints() []*StepPoint {
 }
 
 // StepCallbacks requests callbacks and metrics for individual steps, in addition to those for epochs. It has no effect
-// on the trained model. It is ignored if any coordinator of the cluster, or any worker of the job, runs release 0.8.
+// on the trained model.
 type StepCallbacks struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Up to eight callback intervals, in steps. A job with callbacks (SubmitRequest.supervised) also pauses after step s
@@ -1069,8 +1070,7 @@ type Span struct {
 	Step       int64 `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
 	BeginNanos int64 `protobuf:"varint,3,opt,name=begin_nanos,json=beginNanos,proto3" json:"begin_nanos,omitempty"`
 	Nanos      int64 `protobuf:"varint,4,opt,name=nanos,proto3" json:"nanos,omitempty"`
-	// If a forward pass begins with this span, the size of its batch, in units of a record of average length. It is
-	// always 0 before release 0.9.
+	// If a forward pass begins with this span, the size of its batch, in units of a record of average length.
 	Work          float64 `protobuf:"fixed64,5,opt,name=work,proto3" json:"work,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

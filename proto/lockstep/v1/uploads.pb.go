@@ -9,11 +9,12 @@
 package lockstepv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -32,8 +33,7 @@ type DescribeUploadRequest struct {
 	// given, the last column is used.
 	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
 	// The file, folder or glob pattern within the upload that contains the data. The default is the whole upload. It is
-	// required if the request specifies separate test data. Leaders of release 0.9 ignore this field and all fields below
-	// it.
+	// required if the request specifies separate test data.
 	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	// This field and all fields below it correspond to the `lockstep submit` flags of the same names, which
 	// docs/reference/commands.md describes.

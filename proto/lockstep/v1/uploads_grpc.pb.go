@@ -10,6 +10,7 @@ package lockstepv1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -29,8 +30,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Uploads examines the files of a job before the job is submitted. Any coordinator can be called. Releases before 0.9
-// return UNIMPLEMENTED.
+// Uploads examines the files of a job before the job is submitted. Any coordinator can be called.
 //
 // Audience: users.
 type UploadsClient interface {
@@ -75,8 +75,7 @@ func (c *uploadsClient) Describe(ctx context.Context, in *DescribeUploadRequest,
 // All implementations must embed UnimplementedUploadsServer
 // for forward compatibility.
 //
-// Uploads examines the files of a job before the job is submitted. Any coordinator can be called. Releases before 0.9
-// return UNIMPLEMENTED.
+// Uploads examines the files of a job before the job is submitted. Any coordinator can be called.
 //
 // Audience: users.
 type UploadsServer interface {

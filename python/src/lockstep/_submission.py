@@ -91,8 +91,7 @@ class Submission:
                 return answer
             paths: tuple[str, ...] = ()
         except DataMissing as missing:
-            if not (paths := missing.paths):
-                raise Error("the cluster runs an older release, which does not accept uploads from this client; upgrade the cluster") from None
+            paths = missing.paths
         request.validate_only = validate_only
         if unread := [name for name in (frames if paths else given) if name not in paths]:
             raise InvalidJob(

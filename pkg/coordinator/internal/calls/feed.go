@@ -86,9 +86,7 @@ func (s *feed) Poll(ctx context.Context, r *pb.PollFeedRequest) (*pb.PollFeedRes
 		c.supplied(j, time.Now())
 	}
 
-	answer := &pb.PollFeedResponse{Next: j.Feed.Next, Until: plan.SendUntil, LastSha256: j.Feed.Last, BatchesSha256: j.Feed.Chain, FreeBytes: plan.FreeBytes}
-	answer.Packed = true // Commands of release 0.11 pack their batches only if this is set.
-	return answer, nil
+	return &pb.PollFeedResponse{Next: j.Feed.Next, Until: plan.SendUntil, LastSha256: j.Feed.Last, BatchesSha256: j.Feed.Chain, FreeBytes: plan.FreeBytes}, nil
 }
 
 // Append receives a file of batches (a shard) from the client, replicates it, and adds it to the job's buffer. The

@@ -158,26 +158,18 @@ func (t *Table) Free(required string) (free []*pb.Hello) {
 }
 
 // Keepers returns the ids of the workers that may keep the shards which they decode, and serve them to other workers.
-// Those are the workers that accept incoming connections. There are none while a worker of an older release is
-// connected, because that worker would not find such shards.
+// Those are the workers that accept incoming connections.
 func (t *Table) Keepers() map[string]bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	keepers := map[string]bool{}
 	for id, s := range t.sessions {
-		switch {
-		case !s.alive(time.Now(), &t.Config):
-		case s.level() < keptShardsLevel:
-			return nil
-		case s.reach.origin() == "":
+		if s.alive(time.Now(), &t.Config) && s.reach.origin() == "" {
 			keepers[id] = true
 		}
 	}
 	return keepers
 }
-
-// keptShardsLevel is the feature level from which workers fetch shards from the workers that keep them.
-const keptShardsLevel = 14
 
 // Fits returns an error if the job needs more memory than any eligible worker has. It returns nil if there are no
 // eligible workers, or if the memory of one is unknown. The scheduler then lets the job wait for workers that are large

@@ -50,6 +50,5 @@ func (s *Service) accepted(ctx context.Context, op *cluster.Submit, id string, a
 	answer.JobId, answer.Reference = id, cluster.Reference(id, j.SubmittedAt)
 	answer.Lease, answer.Attached = j.Call.OwnersLease(), attached || j.Call.Attached
 	answer.Finished = answer.Attached && j.Phase == cluster.Succeeded
-	answer.KnowsFollows = true // Commands of release 0.11 warn of an outdated cluster without it.
 	return answer, nil
 }

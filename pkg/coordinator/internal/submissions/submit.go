@@ -6,7 +6,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/calls"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
@@ -69,7 +68,7 @@ func (s *Service) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.S
 	}
 	// Without a lease, the cluster keeps no optimizer state, so such a client can get it only in its callbacks.
 	if r.WithOptimizer && !r.WantsLease && !r.Supervised {
-		return nil, status.Errorf(codes.FailedPrecondition, "this client is too old to fetch the optimizer's state (release 0.8 or older). Upgrade the client to lockstep %s. If you wrote the client yourself, set wants_lease in the request", buildinfo.Number)
+		return nil, status.Error(codes.FailedPrecondition, "the request has with_optimizer, but the cluster keeps the optimizer's state only for a client with a lease; set wants_lease too")
 	}
 	defer func() { s.noteRefusal(ctx, r, err) }()
 

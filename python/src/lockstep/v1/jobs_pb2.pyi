@@ -490,12 +490,11 @@ class SubmitRequest(_message.Message):
     def __init__(self, job_yaml: _Optional[bytes] = ..., file_name: _Optional[str] = ..., data_root: _Optional[str] = ..., overrides: _Optional[_Iterable[str]] = ..., validate_only: bool = ..., request_id: _Optional[str] = ..., file_digests: _Optional[_Mapping[str, str]] = ..., upload: _Optional[_Union[_files_pb2.Upload, _Mapping]] = ..., packed_images: _Optional[int] = ..., table_bytes: _Optional[int] = ..., detach: bool = ..., supervised: bool = ..., step_callbacks: _Optional[_Union[_types_pb2.StepCallbacks, _Mapping]] = ..., attach_key: _Optional[str] = ..., resume_cancelled: bool = ..., find_only: bool = ..., with_optimizer: bool = ..., feeds: bool = ..., omit_cluster_notes: bool = ..., benchmark: _Optional[_Union[Benchmark, _Mapping]] = ..., wants_lease: bool = ..., call_digest: _Optional[str] = ..., scale_override: _Optional[str] = ..., follows: _Optional[_Union[Follows, _Mapping]] = ..., applied_overrides: _Optional[_Iterable[str]] = ..., written_yaml: _Optional[bytes] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
-    __slots__ = ["attached", "benchmark", "finished", "job_id", "knows_follows", "lease", "notes", "reference"]
+    __slots__ = ["attached", "benchmark", "finished", "job_id", "lease", "notes", "reference"]
     ATTACHED_FIELD_NUMBER: _ClassVar[int]
     BENCHMARK_FIELD_NUMBER: _ClassVar[int]
     FINISHED_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
-    KNOWS_FOLLOWS_FIELD_NUMBER: _ClassVar[int]
     LEASE_FIELD_NUMBER: _ClassVar[int]
     NOTES_FIELD_NUMBER: _ClassVar[int]
     REFERENCE_FIELD_NUMBER: _ClassVar[int]
@@ -503,11 +502,10 @@ class SubmitResponse(_message.Message):
     benchmark: BenchmarkEstimate
     finished: bool
     job_id: str
-    knows_follows: bool
     lease: int
     notes: _containers.RepeatedScalarFieldContainer[str]
     reference: str
-    def __init__(self, job_id: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., attached: bool = ..., benchmark: _Optional[_Union[BenchmarkEstimate, _Mapping]] = ..., lease: _Optional[int] = ..., finished: bool = ..., knows_follows: bool = ...) -> None: ...
+    def __init__(self, job_id: _Optional[str] = ..., notes: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., attached: bool = ..., benchmark: _Optional[_Union[BenchmarkEstimate, _Mapping]] = ..., lease: _Optional[int] = ..., finished: bool = ...) -> None: ...
 
 class Wait(_message.Message):
     __slots__ = ["client_lost", "epoch", "kind", "step", "suspended"]

@@ -15,7 +15,6 @@ from lockstep.torch._feed._loader import Source
 from lockstep.torch._training import Training
 
 _NEEDS_ALL_RECORDS = re.compile(r"(draws|(pre)?shuffle|drop_last|augment|local_steps|calibrate|data\.(train|refit))\b|data$")
-_BEFORE_FED_PLANS = ("0.7", "0.8")  # versions
 
 
 @dataclass
@@ -45,8 +44,6 @@ class Feeding:
         # Such a plan may need more batches than an iterator has, and it ends with the first job.
         if training.adjusts() and (isinstance(source.loader, Iterator) or source.collation.padding):
             return "adjust"
-        if training.plans() and str(training.changed().get("version")) in _BEFORE_FED_PLANS:
-            return "the override version"
         if training.plans() and self.continues_draws():
             return "the interrupted training (discard it with fresh=True)"
         return None
