@@ -5,12 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/status"
-
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
+	"github.com/lockstep-ml/lockstep/internal/transport/refusal"
 )
 
 // choose returns the index of the coordinator connection to use for the next call. It reuses the previous connection
@@ -87,7 +85,7 @@ func relevance(err error) int {
 }
 
 func otherCluster(err error) bool {
-	_, ok := oldtext.CutOtherCluster(status.Convert(err).Message())
+	_, ok := refusal.IsOtherCluster(err)
 	return ok
 }
 

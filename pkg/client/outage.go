@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/refusal"
 )
 
 // outageAfter is how long calls must keep failing before the client reports an outage. Most leader elections take less
@@ -88,8 +89,8 @@ func (e lostError) Unwrap() error { return e.cause }
 func (e lostError) Followed() string { return e.id }
 
 // refusesCertificate reports whether a coordinator rejected the TLS handshake. Waiting longer does not fix such an
-// error. gRPC passes on only the text of the error from crypto/tls, so this is the one place that has to look at it.
-func refusesCertificate(err error) bool { return strings.Contains(err.Error(), "remote error: tls:") }
+// error.
+func refusesCertificate(err error) bool { return refusal.OfTLS(err).IsAlert() }
 
 // certificateError wraps the ErrUnreachable that a client returns after the cluster has rejected its TLS handshake.
 type certificateError struct{ error }

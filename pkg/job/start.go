@@ -1,10 +1,11 @@
 package job
 
 import (
+	"errors"
 	"fmt"
 	"iter"
 	"regexp"
-	"strings"
+	"regexp/syntax"
 
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -143,8 +144,10 @@ func (d *decoder) patterns(path string, texts []string) []*regexp.Regexp {
 // pattern compiles a regular expression. If text is invalid, it records an error for the field at path and returns nil.
 func (d *decoder) pattern(path, text string) *regexp.Regexp {
 	e, err := unicode15.Compile(text)
-	if err != nil {
-		d.fail(path, "not a regular expression: %s", strings.TrimPrefix(err.Error(), "error parsing regexp: "))
+	if invalid, ok := errors.AsType[*syntax.Error](err); ok {
+		d.fail(path, "not a regular expression: %s: `%s`", invalid.Code, invalid.Expr)
+	} else if err != nil {
+		d.fail(path, "not a regular expression: %v", err)
 	}
 	return e
 }

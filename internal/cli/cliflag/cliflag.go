@@ -171,11 +171,20 @@ func LocalCluster(f *pflag.FlagSet, c *localcluster.Config, coordinators, worker
 	f.IntVar(&c.Threads, "threads", 0, "threads per worker (default: all cores, divided among the workers)")
 }
 
+// UnknownFlag reports whether err is about an unknown flag with two dashes, and returns the flag's name.
+func UnknownFlag(err error) (name string, ok bool) {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok || unknown.GetSpecifiedShortnames() != "" {
+		return "", false
+	}
+	return unknown.GetSpecifiedName(), true
+}
+
 // Usage marks an error as a mistake in the command line, and adds a hint that points to the command's help. If the user
 // gave an unknown flag that has the name of a job field, the hint suggests --set instead. For any other unknown flag,
 // it also suggests the flag with the closest name.
 func Usage(cmd *cobra.Command, err error) error {
-	name, isUnknownFlag := strings.CutPrefix(err.Error(), "unknown flag: --")
+	name, isUnknownFlag := UnknownFlag(err)
 	if isUnknownFlag && cmd.Flags().Lookup("set") != nil {
 		oneLine := pflag.NewFlagSet("", pflag.ContinueOnError)
 		AutoJob(new(jobfile.File), oneLine)

@@ -102,10 +102,10 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 	cliflag.LocalCluster(cmd.Flags(), &t.On.Local, 1, 0)
 	cmd.Flags().Lookup("workers").Usage += " (default: as many as suit the job and the cores)"
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		if text := err.Error(); strings.Contains(text, "'c' in -c") || strings.Contains(text, `"--coordinators" flag`) {
+		if namesRunningCluster(err) {
 			return usererr.Usage(usererr.Hint(err, "train starts its own local cluster; to use a running cluster, run `lockstep submit FILE --watch -c HOST:PORT`"))
 		}
-		if err.Error() == "unknown flag: --hosts" {
+		if name, _ := cliflag.UnknownFlag(err); name == "hosts" {
 			return usererr.Usage(usererr.Hint(err, "put the hosts before the command, as in `lockstep run --hosts a,b,c -- lockstep train FILE`"))
 		}
 		return cliflag.Usage(cmd, err)
@@ -333,4 +333,14 @@ func (t *trainCommand) measureSeries(ctx context.Context, spec *job.Spec, root s
 		display.Warn(t.On.Log, fmt.Sprint("lockstep: warning: could not compute the forecast errors of each series: ", err))
 	}
 	return r
+}
+
+// namesRunningCluster reports whether a flag error comes from the addresses of a running cluster, as submit takes them.
+// In train, -c does not exist, and --coordinators takes a number.
+func namesRunningCluster(err error) bool {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		return strings.HasPrefix(unknown.GetSpecifiedShortnames(), "c")
+	}
+	invalid, ok := errors.AsType[*pflag.InvalidValueError](err)
+	return ok && invalid.GetFlag().Name == "coordinators"
 }

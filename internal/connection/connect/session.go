@@ -9,12 +9,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
+	"github.com/lockstep-ml/lockstep/internal/transport/refusal"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -160,38 +160,39 @@ func explain(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return usererr.Hint(errors.New("the cluster did not answer in time"), "its coordinators may have lost their quorum; each coordinator's log says why it cannot reach the others")
 	}
-	var refusal *client.Error
-	if !errors.As(err, &refusal) {
+	var refused *client.Error
+	if !errors.As(err, &refused) {
 		return err
 	}
-	switch refusal.Code {
+	switch refused.Code {
 	case codes.InvalidArgument:
-		return usererr.Usage(refusal)
+		return usererr.Usage(refused)
 	case codes.Unimplemented:
-		return usererr.Hint(refusal, "the cluster runs an older release, which cannot do this; upgrade all coordinators, whose versions `lockstep nodes` shows")
+		return usererr.Hint(refused, "the cluster runs an older release, which cannot do this; upgrade all coordinators, whose versions `lockstep nodes` shows")
 	case codes.Canceled:
 		return context.Canceled
 	case codes.DeadlineExceeded:
-		return usererr.Hint(refusal, "`lockstep nodes` shows which coordinators and workers are alive")
+		return usererr.Hint(refused, "`lockstep nodes` shows which coordinators and workers are alive")
 	}
 	return err
 }
 
-// reachHint returns advice for the user when no coordinator responds. It has to match on the error text, because gRPC
-// reveals in no other way that only one side uses TLS.
+// reachHint returns advice for the user when no coordinator responds.
 func reachHint(err error) string {
-	switch text := err.Error(); {
+	switch cause := refusal.OfTLS(err); {
 	case leaderless(err):
 		return "start the coordinators that are down; each coordinator's log says why it cannot reach the others"
-	case strings.Contains(text, "tls: bad certificate"):
+	case cause == refusal.BadCertificate:
 		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a new one"
-	case strings.Contains(text, secure.NotYetValid):
+	case cause == refusal.WrongTime:
 		return secure.CheckClocks + "; if they are right, the coordinator needs a new certificate"
-	case strings.Contains(text, "error reading server preface"):
+	case cause == refusal.ServerWantsTLS, cause == refusal.OtherAlert:
 		return "does the cluster use TLS? run `lockstep join HOST:PORT --as user`, the first time with a user's --token, or give --tls-ca, --tls-cert and --tls-key; `lockstep certs` creates the files"
-	case strings.Contains(text, "does not look like a TLS handshake"):
+	case cause == refusal.Busy:
+		return "the coordinator has too many new connections at the moment; try again"
+	case cause == refusal.ServerLacksTLS:
 		return "the cluster does not use TLS: leave out --tls-ca, --tls-cert and --tls-key"
-	case strings.Contains(text, "authentication handshake failed"):
+	case cause == refusal.Untrusted:
 		return "do --tls-ca and the certificates belong to this cluster, and are they valid for these addresses? `lockstep certs` creates them"
 	}
 	return "is a cluster running there? `lockstep up` starts one on this machine, --coordinators selects another one"
@@ -203,10 +204,10 @@ func leaderless(err error) bool { return errors.As(err, new(interface{ Leaderles
 // joinedHint returns advice for the user when no coordinator of the cluster that they joined with `lockstep join`
 // responds.
 func joinedHint(err error) string {
-	switch text := err.Error(); {
-	case leaderless(err), strings.Contains(text, secure.NotYetValid):
+	switch cause := refusal.OfTLS(err); {
+	case leaderless(err), cause == refusal.WrongTime:
 		return reachHint(err)
-	case strings.Contains(text, "tls: bad certificate"):
+	case cause == refusal.BadCertificate:
 		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a token, and run `lockstep join` with it"
 	}
 	return "this is the cluster that you have joined (`lockstep whoami`). If it has a new address, run `lockstep join NEW:PORT --as user`, which needs no token;\n" +

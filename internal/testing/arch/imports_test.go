@@ -57,7 +57,7 @@ func resolve(rows []rule, name string) string {
 
 // libraries says which packages a library may appear in.
 var libraries = map[string][]string{
-	"google.golang.org/grpc": {"proto", "internal/workflow/backup", "internal/cli", "internal/connection/connect", "internal/transport/secure", "internal/node/daemon", "internal/bench", "internal/transport/rawgrpc", "internal/storage/blobstore", "internal/testing/e2e", "internal/transport/session", "internal/transport/tunnel", "internal/transport/join", "pkg/allreduce",
+	"google.golang.org/grpc": {"proto", "internal/workflow/backup", "internal/cli", "internal/connection/connect", "internal/transport/secure", "internal/node/daemon", "internal/bench", "internal/transport/rawgrpc", "internal/storage/blobstore", "internal/testing/e2e", "internal/transport/session", "internal/transport/tunnel", "internal/transport/join", "internal/transport/refusal", "pkg/allreduce",
 		"pkg/coordinator", "pkg/worker", "pkg/client", "examples/data-parallel"},
 	"github.com/klauspost/cpuid":    {"pkg/tensor"},
 	"github.com/hashicorp/raft":     {"pkg/coordinator"},

@@ -13,8 +13,9 @@ import (
 	"testing"
 )
 
-// readsOldTexts lists the frozen files that read the messages of earlier releases.
-var readsOldTexts = []string{"internal/transport/oldtext/oldtext.go", "internal/cluster/cause_old.go"}
+// readsOldTexts lists the frozen files that read the messages of earlier releases, and the file that reads the errors of
+// TLS, of which gRPC keeps only the text.
+var readsOldTexts = []string{"internal/transport/oldtext/oldtext.go", "internal/cluster/cause_old.go", "internal/transport/refusal/refusal.go"}
 
 var (
 	searchFunc  = regexp.MustCompile(`^(Contains|Count|(Has|Cut|Trim)(Prefix|Suffix)|Cut|(Last)?Index|EqualFold|Split\w*|MatchString|Find\w*String\w*)$`)
@@ -23,7 +24,7 @@ var (
 	letter      = regexp.MustCompile(`[a-zA-Z]`)
 	ownWords    = regexp.MustCompile(`[a-zA-Z]\S* \S*[a-zA-Z]|[a-zA-Z]:? $`) // two words, or one before others
 	// foreignText matches what we look for in the errors of libraries that have no types for them.
-	foreignText = regexp.MustCompile(`tls:|handshake|server preface|unknown (authority|flag|filter)|'c' in -c|" flag$|^not enough$|escape character|parsing regexp`)
+	foreignText = regexp.MustCompile(`^(unknown filter|not enough|escape character)$`)
 )
 
 // Rewording a message must change no decision. No code searches a reason, and none spells out the words of another message.

@@ -9,7 +9,6 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -19,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
-	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
+	"github.com/lockstep-ml/lockstep/internal/transport/refusal"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -100,33 +99,28 @@ func Join(ctx context.Context, r Request) (*Identity, error) {
 // authenticated the coordinator.
 func (r Request) call(ctx context.Context, address string, request *pb.JoinRequest) (*pb.Credentials, error) {
 	host, _, _ := net.SplitHostPort(address) // This cannot fail, because callAny has validated the address.
-	conf := secure.JoinTLS(r.Token.Authority, host)
-	verify := conf.VerifyConnection
-	var distrust atomic.Pointer[error] // Save the typed verification error, because gRPC keeps only its text.
-	conf.VerifyConnection = func(s tls.ConnectionState) error {
-		err := verify(s)
-		if err != nil {
-			distrust.Store(&err)
-		}
-		return err
-	}
-	conn, err := grpc.NewClient(address, r.Way.DialWith(credentials.NewTLS(conf))...)
+	creds := watchHandshakes(credentials.NewTLS(secure.JoinTLS(r.Token.Authority, host)))
+	conn, err := grpc.NewClient(address, r.Way.DialWith(creds)...)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
 	got, err := pb.NewAdmissionClient(conn).Join(ctx, request)
-	switch cause := distrust.Load(); {
-	case err == nil:
+	if err == nil {
 		return got, nil
-	case cause != nil && errors.As(*cause, new(x509.HostnameError)):
+	}
+
+	cause := creds.failure()
+	invalid, isInvalid := errors.AsType[x509.CertificateInvalidError](cause)
+	switch {
+	case errors.As(cause, new(x509.HostnameError)):
 		return nil, fmt.Errorf("%w. Connect with a host name that the certificate lists, or start the coordinator with this name in "+
-			"--advertise (or in --http-hosts of the coordinator daemon)", *cause)
-	case cause != nil && strings.Contains((*cause).Error(), secure.NotYetValid):
-		return nil, fmt.Errorf("%w: %s", *cause, secure.CheckClocks)
-	case cause != nil:
-		return nil, *cause
-	case strings.Contains(err.Error(), "does not look like a TLS handshake"):
+			"--advertise (or in --http-hosts of the coordinator daemon)", cause)
+	case isInvalid && invalid.Reason == x509.Expired:
+		return nil, fmt.Errorf("%w: %s", cause, secure.CheckClocks)
+	case errors.As(cause, new(secure.UntrustedError)):
+		return nil, cause
+	case errors.As(cause, new(tls.RecordHeaderError)):
 		return nil, errors.New("the cluster does not use TLS, so nobody can join it with a token: start the cluster with `lockstep up --listen`")
 	}
 	return nil, err
@@ -135,7 +129,8 @@ func (r Request) call(ctx context.Context, address string, request *pb.JoinReque
 // Renew fetches the current coordinator addresses and CA certificates from the cluster, and a new certificate if
 // renewal is due. If addresses are given, Renew calls only those addresses and remembers them.
 func (id *Identity) Renew(ctx context.Context, way secure.Config, given ...string) (renewed bool, err error) {
-	options, err := secure.DialOptions(id.Security(way))
+	security := id.Security(way)
+	own, err := secure.ClientCredentials(security)
 	if err != nil {
 		return false, err
 	}
@@ -147,16 +142,18 @@ func (id *Identity) Renew(ctx context.Context, way secure.Config, given ...strin
 		addresses = r.Coordinators
 	}
 	got, err := callAny(ctx, addresses, func(ctx context.Context, address string) (*pb.Credentials, error) {
-		conn, err := grpc.NewClient(address, options...)
+		creds := watchHandshakes(own)
+		conn, err := grpc.NewClient(address, security.DialWith(creds)...)
 		if err != nil {
 			return nil, err
 		}
 		defer conn.Close()
 		got, err := pb.NewRenewalClient(conn).Renew(ctx, request)
-		switch s := status.Convert(err); {
-		case s.Code() == codes.Unauthenticated || strings.Contains(s.Message(), "tls: bad certificate"):
+		switch {
+		case err == nil:
+		case status.Code(err) == codes.Unauthenticated || refusal.OfTLS(err) == refusal.BadCertificate:
 			return nil, fmt.Errorf("%w of %s, which was revoked: %s", ErrRefused, r.Name, r.rejoinAdvice(address))
-		case strings.Contains(s.Message(), "signed by unknown authority"):
+		case errors.As(creds.failure(), new(x509.UnknownAuthorityError)):
 			return nil, fmt.Errorf("%w of %s, which is from another cluster: %s", ErrRefused, r.Name, r.rejoinAdvice(address))
 		}
 		return got, err
@@ -199,7 +196,7 @@ func callAny(ctx context.Context, addresses []string, call func(context.Context,
 			results <- r
 		})
 	}
-	var refusal error
+	var specific error
 	var silent, foreign []string
 	for range addresses {
 		r := <-results
@@ -210,17 +207,17 @@ func callAny(ctx context.Context, addresses []string, call func(context.Context,
 			return nil, ctx.Err()
 		case s.Code() == codes.Unavailable || calling.Err() != nil:
 			silent = append(silent, r.address+": "+s.Message())
-			if rest, ok := oldtext.CutOtherCluster(s.Message()); ok {
+			if rest, ok := refusal.IsOtherCluster(r.err); ok {
 				foreign = append(foreign, r.address+": "+rest)
 			}
 		case answered: // A coordinator rejected the request, and the others would reject it too.
 			return nil, errors.New(s.Message())
-		case refusal == nil:
-			refusal = fmt.Errorf("%s: %w", r.address, r.err)
+		case specific == nil:
+			specific = fmt.Errorf("%s: %w", r.address, r.err)
 		}
 	}
-	if refusal != nil {
-		return nil, refusal
+	if specific != nil {
+		return nil, specific
 	}
 	if len(foreign) == len(addresses) {
 		return nil, fmt.Errorf("%w: %w: %s", ErrUnreachable, ErrOtherCluster, strings.Join(foreign, "; "))

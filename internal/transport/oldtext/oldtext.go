@@ -1,5 +1,5 @@
 // Package oldtext extracts facts from message texts for which there is no field: from the events and reasons that
-// earlier releases have stored, and from one refusal that release 0.11 sends and expects. The package is frozen: it
+// earlier releases have stored, and from one refusal that release 0.12 sends and expects. The package is frozen: it
 // matches the wording of those releases, however today's messages are worded.
 package oldtext
 
@@ -13,8 +13,8 @@ var (
 	ready   = regexp.MustCompile(`^ready: \d+ free, \d+ needed$`)
 )
 
-// OtherCluster is the prefix of the error with which a coordinator refuses a member of another cluster. Released
-// clients recognize the refusal only by these words, so coordinators still send them.
+// OtherCluster is the prefix of the error with which a coordinator refuses a member of another cluster. Clients
+// of release 0.12 recognize the refusal only by these words, so coordinators still send them.
 const OtherCluster = "another cluster answers: "
 
 // CutOtherCluster reports whether a message begins with [OtherCluster], and returns the text after that prefix.

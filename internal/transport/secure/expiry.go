@@ -112,9 +112,5 @@ func (c Config) problem(now time.Time) string {
 	return ""
 }
 
-// NotYetValid is text that appears in the TLS error for a certificate that is not valid according to the local clock.
-// CheckClocks is the advice to show for that error.
-const (
-	NotYetValid = "certificate has expired or is not yet valid"
-	CheckClocks = "check the clocks of this machine and of the coordinator"
-)
+// CheckClocks is the advice for a certificate that is not valid according to the local clock.
+const CheckClocks = "check the clocks of this machine and of the coordinator"

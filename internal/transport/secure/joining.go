@@ -52,19 +52,35 @@ func JoinTLS(fingerprint, host string) *tls.Config {
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"h2", joinProtocol},
 		InsecureSkipVerify: true, // VerifyConnection replaces the default verification.
 		VerifyConnection: func(s tls.ConnectionState) error {
-			if len(s.PeerCertificates) == 1 {
-				return errNoJoining
+			if err := verifyByFingerprint(s, fingerprint, host); err != nil {
+				return UntrustedError{err}
 			}
-			i := slices.IndexFunc(s.PeerCertificates, func(c *x509.Certificate) bool { return Fingerprint(c) == fingerprint })
-			if i < 1 {
-				return ErrOtherCluster
-			}
-			roots := x509.NewCertPool()
-			roots.AddCert(s.PeerCertificates[i])
-			_, err := verifyServer(s, roots, host, false)
-			return err
+			return nil
 		},
 	}
+}
+
+// UntrustedError means that a machine which wants to join does not trust the coordinator's certificate. Trying again
+// does not help.
+type UntrustedError struct{ error }
+
+func (e UntrustedError) Unwrap() error { return e.error }
+
+// verifyByFingerprint checks a server's certificate against the authority with the given fingerprint, which the server
+// must have sent with it.
+func verifyByFingerprint(s tls.ConnectionState, fingerprint, host string) error {
+	if len(s.PeerCertificates) == 1 {
+		return errNoJoining
+	}
+	i := slices.IndexFunc(s.PeerCertificates, func(c *x509.Certificate) bool { return Fingerprint(c) == fingerprint })
+	if i < 1 {
+		return ErrOtherCluster
+	}
+
+	roots := x509.NewCertPool()
+	roots.AddCert(s.PeerCertificates[i])
+	_, err := verifyServer(s, roots, host, false)
+	return err
 }
 
 // ToWorkers returns a copy of c for a client that calls workers. Such a client also accepts server certificates with

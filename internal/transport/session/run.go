@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/transport/refusal"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
@@ -138,18 +139,17 @@ func (s *Session) attemptWhileBusy(ctx context.Context, address string, open con
 	}
 }
 
-// remedy returns advice to append to the log message for a connection error, or "" if there is none. It has to match
-// TLS errors by their text, because gRPC does not preserve their types.
+// remedy returns advice to append to the log message for a connection error, or "" if there is none.
 func (s *Session) remedy(err error) string {
-	switch text := err.Error(); {
-	case strings.Contains(text, secure.NotYetValid):
+	switch cause := refusal.OfTLS(err); {
+	case cause == refusal.WrongTime:
 		return ". A certificate is not valid at this time: " + secure.CheckClocks
 	case !s.Joined:
 		return ""
 	case status.Code(err) == codes.AlreadyExists:
 		return ". If this machine is a clone of that worker, it needs a certificate of its own: delete the folder identity in its --data-dir " +
 			"(`lockstep leave worker`), and join with a token"
-	case strings.Contains(text, "tls: bad certificate"):
+	case cause == refusal.BadCertificate:
 		return ". The certificate may have been revoked: get a new token from an administrator, and restart with --token"
 	}
 	return ". If the cluster has a new address, restart with `lockstep join NEW:PORT` or --coordinators; that needs no token"

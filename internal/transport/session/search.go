@@ -4,13 +4,13 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/refusal"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -126,9 +126,9 @@ func notLeader(err error) *pb.NotLeader {
 }
 
 // busy reports whether an error means that the coordinator was too busy to admit this worker. A coordinator that
-// refuses before the handshake can only send a TLS alert, and gRPC preserves only the alert's text.
+// refuses before the handshake can only send a TLS alert.
 func busy(err error) bool {
-	return status.Code(err) == codes.ResourceExhausted || strings.Contains(err.Error(), "remote error: tls: internal error")
+	return status.Code(err) == codes.ResourceExhausted || refusal.OfTLS(err) == refusal.Busy
 }
 
 // isPermanent reports whether an error means that the coordinator has refused this worker permanently.

@@ -87,6 +87,43 @@ func (x *NotLeader) GetNone() bool {
 	return false
 }
 
+// OtherCluster is an error detail. It says that the caller has joined a different cluster than the coordinator's.
+type OtherCluster struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OtherCluster) Reset() {
+	*x = OtherCluster{}
+	mi := &file_lockstep_v1_session_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OtherCluster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OtherCluster) ProtoMessage() {}
+
+func (x *OtherCluster) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_session_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OtherCluster.ProtoReflect.Descriptor instead.
+func (*OtherCluster) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{1}
+}
+
 type ConnectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Message:
@@ -113,7 +150,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[1]
+	mi := &file_lockstep_v1_session_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -125,7 +162,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[1]
+	mi := &file_lockstep_v1_session_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -138,7 +175,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{1}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ConnectRequest) GetMessage() isConnectRequest_Message {
@@ -387,7 +424,7 @@ type Leaving struct {
 
 func (x *Leaving) Reset() {
 	*x = Leaving{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[2]
+	mi := &file_lockstep_v1_session_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -399,7 +436,7 @@ func (x *Leaving) String() string {
 func (*Leaving) ProtoMessage() {}
 
 func (x *Leaving) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[2]
+	mi := &file_lockstep_v1_session_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -412,7 +449,7 @@ func (x *Leaving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leaving.ProtoReflect.Descriptor instead.
 func (*Leaving) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{2}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{3}
 }
 
 // Ready is a worker's response to an invitation to join a running job (see Assignment.invited). It means that the
@@ -427,7 +464,7 @@ type Ready struct {
 
 func (x *Ready) Reset() {
 	*x = Ready{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[3]
+	mi := &file_lockstep_v1_session_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -439,7 +476,7 @@ func (x *Ready) String() string {
 func (*Ready) ProtoMessage() {}
 
 func (x *Ready) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[3]
+	mi := &file_lockstep_v1_session_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -452,7 +489,7 @@ func (x *Ready) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ready.ProtoReflect.Descriptor instead.
 func (*Ready) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{3}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Ready) GetJobId() string {
@@ -474,7 +511,7 @@ type Vacated struct {
 
 func (x *Vacated) Reset() {
 	*x = Vacated{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[4]
+	mi := &file_lockstep_v1_session_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -486,7 +523,7 @@ func (x *Vacated) String() string {
 func (*Vacated) ProtoMessage() {}
 
 func (x *Vacated) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[4]
+	mi := &file_lockstep_v1_session_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -499,7 +536,7 @@ func (x *Vacated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vacated.ProtoReflect.Descriptor instead.
 func (*Vacated) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Vacated) GetJobId() string {
@@ -581,7 +618,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[5]
+	mi := &file_lockstep_v1_session_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -593,7 +630,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[5]
+	mi := &file_lockstep_v1_session_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -606,7 +643,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Hello) GetWorkerId() string {
@@ -790,7 +827,7 @@ type Memo struct {
 
 func (x *Memo) Reset() {
 	*x = Memo{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[6]
+	mi := &file_lockstep_v1_session_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +839,7 @@ func (x *Memo) String() string {
 func (*Memo) ProtoMessage() {}
 
 func (x *Memo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[6]
+	mi := &file_lockstep_v1_session_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +852,7 @@ func (x *Memo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memo.ProtoReflect.Descriptor instead.
 func (*Memo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Memo) GetClusterId() string {
@@ -846,7 +883,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[7]
+	mi := &file_lockstep_v1_session_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -858,7 +895,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[7]
+	mi := &file_lockstep_v1_session_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -871,7 +908,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Recall) GetJobIds() []string {
@@ -899,7 +936,7 @@ type Recalled struct {
 
 func (x *Recalled) Reset() {
 	*x = Recalled{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[8]
+	mi := &file_lockstep_v1_session_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +948,7 @@ func (x *Recalled) String() string {
 func (*Recalled) ProtoMessage() {}
 
 func (x *Recalled) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[8]
+	mi := &file_lockstep_v1_session_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +961,7 @@ func (x *Recalled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recalled.ProtoReflect.Descriptor instead.
 func (*Recalled) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Recalled) GetReceipts() [][]byte {
@@ -951,7 +988,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[9]
+	mi := &file_lockstep_v1_session_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1000,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[9]
+	mi := &file_lockstep_v1_session_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1013,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Held) GetJobId() string {
@@ -1028,7 +1065,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[10]
+	mi := &file_lockstep_v1_session_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1040,7 +1077,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[10]
+	mi := &file_lockstep_v1_session_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1053,7 +1090,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Heartbeat) GetLoad() *Load {
@@ -1102,7 +1139,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[11]
+	mi := &file_lockstep_v1_session_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1114,7 +1151,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[11]
+	mi := &file_lockstep_v1_session_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1127,7 +1164,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{11}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Progress) GetJobId() string {
@@ -1194,7 +1231,7 @@ type CheckpointSaved struct {
 
 func (x *CheckpointSaved) Reset() {
 	*x = CheckpointSaved{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[12]
+	mi := &file_lockstep_v1_session_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1243,7 @@ func (x *CheckpointSaved) String() string {
 func (*CheckpointSaved) ProtoMessage() {}
 
 func (x *CheckpointSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[12]
+	mi := &file_lockstep_v1_session_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1256,7 @@ func (x *CheckpointSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointSaved.ProtoReflect.Descriptor instead.
 func (*CheckpointSaved) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{12}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CheckpointSaved) GetJobId() string {
@@ -1275,7 +1312,7 @@ type RingBroken struct {
 
 func (x *RingBroken) Reset() {
 	*x = RingBroken{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	mi := &file_lockstep_v1_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1324,7 @@ func (x *RingBroken) String() string {
 func (*RingBroken) ProtoMessage() {}
 
 func (x *RingBroken) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	mi := &file_lockstep_v1_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1337,7 @@ func (x *RingBroken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingBroken.ProtoReflect.Descriptor instead.
 func (*RingBroken) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{13}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RingBroken) GetJobId() string {
@@ -1354,7 +1391,7 @@ type JobDone struct {
 
 func (x *JobDone) Reset() {
 	*x = JobDone{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[14]
+	mi := &file_lockstep_v1_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1403,7 @@ func (x *JobDone) String() string {
 func (*JobDone) ProtoMessage() {}
 
 func (x *JobDone) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[14]
+	mi := &file_lockstep_v1_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1416,7 @@ func (x *JobDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDone.ProtoReflect.Descriptor instead.
 func (*JobDone) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{14}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JobDone) GetJobId() string {
@@ -1435,7 +1472,7 @@ type JobFailed struct {
 
 func (x *JobFailed) Reset() {
 	*x = JobFailed{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[15]
+	mi := &file_lockstep_v1_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1484,7 @@ func (x *JobFailed) String() string {
 func (*JobFailed) ProtoMessage() {}
 
 func (x *JobFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[15]
+	mi := &file_lockstep_v1_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1497,7 @@ func (x *JobFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailed.ProtoReflect.Descriptor instead.
 func (*JobFailed) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{15}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JobFailed) GetJobId() string {
@@ -1513,7 +1550,7 @@ type Pace struct {
 
 func (x *Pace) Reset() {
 	*x = Pace{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[16]
+	mi := &file_lockstep_v1_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1562,7 @@ func (x *Pace) String() string {
 func (*Pace) ProtoMessage() {}
 
 func (x *Pace) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[16]
+	mi := &file_lockstep_v1_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1575,7 @@ func (x *Pace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pace.ProtoReflect.Descriptor instead.
 func (*Pace) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Pace) GetJobId() string {
@@ -1576,7 +1613,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[17]
+	mi := &file_lockstep_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1625,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[17]
+	mi := &file_lockstep_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1638,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Note) GetJobId() string {
@@ -1642,7 +1679,7 @@ type Mismatch struct {
 
 func (x *Mismatch) Reset() {
 	*x = Mismatch{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[18]
+	mi := &file_lockstep_v1_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1654,7 +1691,7 @@ func (x *Mismatch) String() string {
 func (*Mismatch) ProtoMessage() {}
 
 func (x *Mismatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[18]
+	mi := &file_lockstep_v1_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1667,7 +1704,7 @@ func (x *Mismatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mismatch.ProtoReflect.Descriptor instead.
 func (*Mismatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{18}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Mismatch) GetJobId() string {
@@ -1730,7 +1767,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[19]
+	mi := &file_lockstep_v1_session_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +1779,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[19]
+	mi := &file_lockstep_v1_session_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +1792,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{19}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ConnectResponse) GetMessage() isConnectResponse_Message {
@@ -1902,7 +1939,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[20]
+	mi := &file_lockstep_v1_session_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +1951,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[20]
+	mi := &file_lockstep_v1_session_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +1964,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{20}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Welcome) GetCoordinatorId() string {
@@ -2010,7 +2047,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[21]
+	mi := &file_lockstep_v1_session_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2059,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[21]
+	mi := &file_lockstep_v1_session_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2072,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{21}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Assignment) GetJobId() string {
@@ -2207,7 +2244,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[22]
+	mi := &file_lockstep_v1_session_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2256,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[22]
+	mi := &file_lockstep_v1_session_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2269,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{22}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Release) GetJobId() string {
@@ -2312,7 +2349,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x19lockstep/v1/session.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1elockstep/v1/certificates.proto\x1a\x17lockstep/v1/links.proto\x1a\x19lockstep/v1/tunnels.proto\x1a\x17lockstep/v1/types.proto\"F\n" +
 	"\tNotLeader\x12%\n" +
 	"\x0eleader_address\x18\x01 \x01(\tR\rleaderAddress\x12\x12\n" +
-	"\x04none\x18\x02 \x01(\bR\x04none\"\xa5\x06\n" +
+	"\x04none\x18\x02 \x01(\bR\x04none\"\x0e\n" +
+	"\fOtherCluster\"\xa5\x06\n" +
 	"\x0eConnectRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.lockstep.v1.HelloH\x00R\x05hello\x126\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x16.lockstep.v1.HeartbeatH\x00R\theartbeat\x123\n" +
@@ -2523,87 +2561,88 @@ func file_lockstep_v1_session_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_session_proto_rawDescData
 }
 
-var file_lockstep_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_lockstep_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_lockstep_v1_session_proto_goTypes = []any{
 	(*NotLeader)(nil),             // 0: lockstep.v1.NotLeader
-	(*ConnectRequest)(nil),        // 1: lockstep.v1.ConnectRequest
-	(*Leaving)(nil),               // 2: lockstep.v1.Leaving
-	(*Ready)(nil),                 // 3: lockstep.v1.Ready
-	(*Vacated)(nil),               // 4: lockstep.v1.Vacated
-	(*Hello)(nil),                 // 5: lockstep.v1.Hello
-	(*Memo)(nil),                  // 6: lockstep.v1.Memo
-	(*Recall)(nil),                // 7: lockstep.v1.Recall
-	(*Recalled)(nil),              // 8: lockstep.v1.Recalled
-	(*Held)(nil),                  // 9: lockstep.v1.Held
-	(*Heartbeat)(nil),             // 10: lockstep.v1.Heartbeat
-	(*Progress)(nil),              // 11: lockstep.v1.Progress
-	(*CheckpointSaved)(nil),       // 12: lockstep.v1.CheckpointSaved
-	(*RingBroken)(nil),            // 13: lockstep.v1.RingBroken
-	(*JobDone)(nil),               // 14: lockstep.v1.JobDone
-	(*JobFailed)(nil),             // 15: lockstep.v1.JobFailed
-	(*Pace)(nil),                  // 16: lockstep.v1.Pace
-	(*Note)(nil),                  // 17: lockstep.v1.Note
-	(*Mismatch)(nil),              // 18: lockstep.v1.Mismatch
-	(*ConnectResponse)(nil),       // 19: lockstep.v1.ConnectResponse
-	(*Welcome)(nil),               // 20: lockstep.v1.Welcome
-	(*Assignment)(nil),            // 21: lockstep.v1.Assignment
-	(*Release)(nil),               // 22: lockstep.v1.Release
-	(*Network)(nil),               // 23: lockstep.v1.Network
-	(*Reachability)(nil),          // 24: lockstep.v1.Reachability
-	(*Cursor)(nil),                // 25: lockstep.v1.Cursor
-	(*Load)(nil),                  // 26: lockstep.v1.Load
-	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
-	(*StepPoint)(nil),             // 28: lockstep.v1.StepPoint
-	(*EpochResult)(nil),           // 29: lockstep.v1.EpochResult
-	(*Callback)(nil),              // 30: lockstep.v1.Callback
-	(*Revocation)(nil),            // 31: lockstep.v1.Revocation
-	(*Member)(nil),                // 32: lockstep.v1.Member
-	(*Checkpoint)(nil),            // 33: lockstep.v1.Checkpoint
-	(*StepCallbacks)(nil),         // 34: lockstep.v1.StepCallbacks
+	(*OtherCluster)(nil),          // 1: lockstep.v1.OtherCluster
+	(*ConnectRequest)(nil),        // 2: lockstep.v1.ConnectRequest
+	(*Leaving)(nil),               // 3: lockstep.v1.Leaving
+	(*Ready)(nil),                 // 4: lockstep.v1.Ready
+	(*Vacated)(nil),               // 5: lockstep.v1.Vacated
+	(*Hello)(nil),                 // 6: lockstep.v1.Hello
+	(*Memo)(nil),                  // 7: lockstep.v1.Memo
+	(*Recall)(nil),                // 8: lockstep.v1.Recall
+	(*Recalled)(nil),              // 9: lockstep.v1.Recalled
+	(*Held)(nil),                  // 10: lockstep.v1.Held
+	(*Heartbeat)(nil),             // 11: lockstep.v1.Heartbeat
+	(*Progress)(nil),              // 12: lockstep.v1.Progress
+	(*CheckpointSaved)(nil),       // 13: lockstep.v1.CheckpointSaved
+	(*RingBroken)(nil),            // 14: lockstep.v1.RingBroken
+	(*JobDone)(nil),               // 15: lockstep.v1.JobDone
+	(*JobFailed)(nil),             // 16: lockstep.v1.JobFailed
+	(*Pace)(nil),                  // 17: lockstep.v1.Pace
+	(*Note)(nil),                  // 18: lockstep.v1.Note
+	(*Mismatch)(nil),              // 19: lockstep.v1.Mismatch
+	(*ConnectResponse)(nil),       // 20: lockstep.v1.ConnectResponse
+	(*Welcome)(nil),               // 21: lockstep.v1.Welcome
+	(*Assignment)(nil),            // 22: lockstep.v1.Assignment
+	(*Release)(nil),               // 23: lockstep.v1.Release
+	(*Network)(nil),               // 24: lockstep.v1.Network
+	(*Reachability)(nil),          // 25: lockstep.v1.Reachability
+	(*Cursor)(nil),                // 26: lockstep.v1.Cursor
+	(*Load)(nil),                  // 27: lockstep.v1.Load
+	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
+	(*StepPoint)(nil),             // 29: lockstep.v1.StepPoint
+	(*EpochResult)(nil),           // 30: lockstep.v1.EpochResult
+	(*Callback)(nil),              // 31: lockstep.v1.Callback
+	(*Revocation)(nil),            // 32: lockstep.v1.Revocation
+	(*Member)(nil),                // 33: lockstep.v1.Member
+	(*Checkpoint)(nil),            // 34: lockstep.v1.Checkpoint
+	(*StepCallbacks)(nil),         // 35: lockstep.v1.StepCallbacks
 }
 var file_lockstep_v1_session_proto_depIdxs = []int32{
-	5,  // 0: lockstep.v1.ConnectRequest.hello:type_name -> lockstep.v1.Hello
-	10, // 1: lockstep.v1.ConnectRequest.heartbeat:type_name -> lockstep.v1.Heartbeat
-	11, // 2: lockstep.v1.ConnectRequest.progress:type_name -> lockstep.v1.Progress
-	12, // 3: lockstep.v1.ConnectRequest.checkpoint_saved:type_name -> lockstep.v1.CheckpointSaved
-	13, // 4: lockstep.v1.ConnectRequest.ring_broken:type_name -> lockstep.v1.RingBroken
-	14, // 5: lockstep.v1.ConnectRequest.job_done:type_name -> lockstep.v1.JobDone
-	15, // 6: lockstep.v1.ConnectRequest.job_failed:type_name -> lockstep.v1.JobFailed
-	17, // 7: lockstep.v1.ConnectRequest.note:type_name -> lockstep.v1.Note
-	16, // 8: lockstep.v1.ConnectRequest.pace:type_name -> lockstep.v1.Pace
-	23, // 9: lockstep.v1.ConnectRequest.network:type_name -> lockstep.v1.Network
-	2,  // 10: lockstep.v1.ConnectRequest.leaving:type_name -> lockstep.v1.Leaving
-	18, // 11: lockstep.v1.ConnectRequest.mismatch:type_name -> lockstep.v1.Mismatch
-	3,  // 12: lockstep.v1.ConnectRequest.ready:type_name -> lockstep.v1.Ready
-	4,  // 13: lockstep.v1.ConnectRequest.vacated:type_name -> lockstep.v1.Vacated
-	8,  // 14: lockstep.v1.ConnectRequest.recalled:type_name -> lockstep.v1.Recalled
-	9,  // 15: lockstep.v1.Hello.held:type_name -> lockstep.v1.Held
-	24, // 16: lockstep.v1.Hello.reachability:type_name -> lockstep.v1.Reachability
-	6,  // 17: lockstep.v1.Hello.memos:type_name -> lockstep.v1.Memo
-	25, // 18: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
-	26, // 19: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
-	27, // 20: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
-	25, // 21: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
-	28, // 22: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
-	29, // 23: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
-	25, // 24: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
-	25, // 25: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
-	29, // 26: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
-	29, // 27: lockstep.v1.JobFailed.history:type_name -> lockstep.v1.EpochResult
-	20, // 28: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
-	21, // 29: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
-	22, // 30: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
-	24, // 31: lockstep.v1.ConnectResponse.reachability:type_name -> lockstep.v1.Reachability
-	30, // 32: lockstep.v1.ConnectResponse.callback:type_name -> lockstep.v1.Callback
-	7,  // 33: lockstep.v1.ConnectResponse.recall:type_name -> lockstep.v1.Recall
-	31, // 34: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
-	6,  // 35: lockstep.v1.ConnectResponse.memo:type_name -> lockstep.v1.Memo
-	32, // 36: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
-	33, // 37: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
-	32, // 38: lockstep.v1.Assignment.newcomers:type_name -> lockstep.v1.Member
-	34, // 39: lockstep.v1.Assignment.step_callbacks:type_name -> lockstep.v1.StepCallbacks
-	1,  // 40: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
-	19, // 41: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
+	6,  // 0: lockstep.v1.ConnectRequest.hello:type_name -> lockstep.v1.Hello
+	11, // 1: lockstep.v1.ConnectRequest.heartbeat:type_name -> lockstep.v1.Heartbeat
+	12, // 2: lockstep.v1.ConnectRequest.progress:type_name -> lockstep.v1.Progress
+	13, // 3: lockstep.v1.ConnectRequest.checkpoint_saved:type_name -> lockstep.v1.CheckpointSaved
+	14, // 4: lockstep.v1.ConnectRequest.ring_broken:type_name -> lockstep.v1.RingBroken
+	15, // 5: lockstep.v1.ConnectRequest.job_done:type_name -> lockstep.v1.JobDone
+	16, // 6: lockstep.v1.ConnectRequest.job_failed:type_name -> lockstep.v1.JobFailed
+	18, // 7: lockstep.v1.ConnectRequest.note:type_name -> lockstep.v1.Note
+	17, // 8: lockstep.v1.ConnectRequest.pace:type_name -> lockstep.v1.Pace
+	24, // 9: lockstep.v1.ConnectRequest.network:type_name -> lockstep.v1.Network
+	3,  // 10: lockstep.v1.ConnectRequest.leaving:type_name -> lockstep.v1.Leaving
+	19, // 11: lockstep.v1.ConnectRequest.mismatch:type_name -> lockstep.v1.Mismatch
+	4,  // 12: lockstep.v1.ConnectRequest.ready:type_name -> lockstep.v1.Ready
+	5,  // 13: lockstep.v1.ConnectRequest.vacated:type_name -> lockstep.v1.Vacated
+	9,  // 14: lockstep.v1.ConnectRequest.recalled:type_name -> lockstep.v1.Recalled
+	10, // 15: lockstep.v1.Hello.held:type_name -> lockstep.v1.Held
+	25, // 16: lockstep.v1.Hello.reachability:type_name -> lockstep.v1.Reachability
+	7,  // 17: lockstep.v1.Hello.memos:type_name -> lockstep.v1.Memo
+	26, // 18: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
+	27, // 19: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
+	28, // 20: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
+	26, // 21: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
+	29, // 22: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
+	30, // 23: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
+	26, // 24: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
+	26, // 25: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
+	30, // 26: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
+	30, // 27: lockstep.v1.JobFailed.history:type_name -> lockstep.v1.EpochResult
+	21, // 28: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
+	22, // 29: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
+	23, // 30: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
+	25, // 31: lockstep.v1.ConnectResponse.reachability:type_name -> lockstep.v1.Reachability
+	31, // 32: lockstep.v1.ConnectResponse.callback:type_name -> lockstep.v1.Callback
+	8,  // 33: lockstep.v1.ConnectResponse.recall:type_name -> lockstep.v1.Recall
+	32, // 34: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
+	7,  // 35: lockstep.v1.ConnectResponse.memo:type_name -> lockstep.v1.Memo
+	33, // 36: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
+	34, // 37: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
+	33, // 38: lockstep.v1.Assignment.newcomers:type_name -> lockstep.v1.Member
+	35, // 39: lockstep.v1.Assignment.step_callbacks:type_name -> lockstep.v1.StepCallbacks
+	2,  // 40: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
+	20, // 41: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
 	41, // [41:42] is the sub-list for method output_type
 	40, // [40:41] is the sub-list for method input_type
 	40, // [40:40] is the sub-list for extension type_name
@@ -2620,7 +2659,7 @@ func file_lockstep_v1_session_proto_init() {
 	file_lockstep_v1_links_proto_init()
 	file_lockstep_v1_tunnels_proto_init()
 	file_lockstep_v1_types_proto_init()
-	file_lockstep_v1_session_proto_msgTypes[1].OneofWrappers = []any{
+	file_lockstep_v1_session_proto_msgTypes[2].OneofWrappers = []any{
 		(*ConnectRequest_Hello)(nil),
 		(*ConnectRequest_Heartbeat)(nil),
 		(*ConnectRequest_Progress)(nil),
@@ -2637,7 +2676,7 @@ func file_lockstep_v1_session_proto_init() {
 		(*ConnectRequest_Vacated)(nil),
 		(*ConnectRequest_Recalled)(nil),
 	}
-	file_lockstep_v1_session_proto_msgTypes[19].OneofWrappers = []any{
+	file_lockstep_v1_session_proto_msgTypes[20].OneofWrappers = []any{
 		(*ConnectResponse_Welcome)(nil),
 		(*ConnectResponse_Assignment)(nil),
 		(*ConnectResponse_Release)(nil),
@@ -2651,7 +2690,7 @@ func file_lockstep_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_session_proto_rawDesc), len(file_lockstep_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

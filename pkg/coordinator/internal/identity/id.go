@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/cluster"
-	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
+	"github.com/lockstep-ml/lockstep/internal/transport/refusal"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -71,14 +71,14 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			refusal := status.Newf(codes.Unavailable, "the cluster has had no leader for %s: check that a quorum of the coordinators are running, with the same release", idTimeout)
+			plain := status.Newf(codes.Unavailable, "the cluster has had no leader for %s: check that a quorum of the coordinators are running, with the same release", idTimeout)
 			// Ignore the error: detailed is then nil, and the plain status is returned.
-			detailed, _ := refusal.WithDetails(&pb.NotLeader{None: true})
-			return cmp.Or(detailed, refusal).Err()
+			detailed, _ := plain.WithDetails(&pb.NotLeader{None: true})
+			return cmp.Or(detailed, plain).Err()
 		}
 	}
 	if !s.ids().Admit(secure.ClusterOf(cert)) {
-		return status.Errorf(codes.Unavailable, oldtext.OtherCluster+"the coordinator belongs to cluster %s, but %s has joined a different cluster. If this cluster replaces one that was lost, try again after its backup has been restored. Otherwise run `lockstep leave`, and join with a token", s.ClusterID(), cert.Subject.CommonName)
+		return refusal.OtherCluster("the coordinator belongs to cluster %s, but %s has joined a different cluster. If this cluster replaces one that was lost, try again after its backup has been restored. Otherwise run `lockstep leave`, and join with a token", s.ClusterID(), cert.Subject.CommonName)
 	}
 	return s.checkRevoked(cert)
 }
