@@ -86,7 +86,6 @@ nav:
       - docs/reference/nodes-and-files.md
       - docs/reference/api.md
       - docs/reference/metrics.md
-      - docs/reference/older-releases.md
       - Job files:
           - docs/reference/job/README.md
           - docs/reference/job/example-jobs.md

@@ -17,8 +17,8 @@ func newVersion(selfTest func() error) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Long: `Print the version. This program trains the jobs whose field version names it or
-an earlier one, and a resolved job of release 0.7 or later keeps its model file.
+		Long: `Print the version. This program trains the resolved jobs of its own and of every
+earlier release, and those of release 0.7 or later keep their model files.
 The edition is the newest revision of the numerics that it computes.
 
 It also checks known answers of the libraries that read data, such as the JPEG

@@ -15,9 +15,8 @@ type Auto struct {
 	// TextEncoder and ImageEncoder are the names of the pretrained models that encode text and images. If a name is
 	// empty, a small network is trained from scratch instead.
 	TextEncoder, ImageEncoder string
-	// OneLine is true if the job sets one_line, or was created by the one-line training command or by "lockstep init".
-	// Such a job gets additional defaults, such as data.refit and data.smoothing. From version 0.12 on, so does every
-	// other job, unless it sets one_line to false.
+	// OneLine asks for additional defaults, such as data.refit and data.smoothing. Resolving turns it on, unless the job
+	// sets one_line to false.
 	OneLine bool
 	// Finetune is the name of the pretrained model to fine-tune, as given by the flag --model. It is "" if there is
 	// none. Package prepare uses this model as TextEncoder or ImageEncoder, unless one of those fields already names
@@ -30,7 +29,7 @@ func autoFields() []nn.Field {
 		{Name: "text_encoder", Type: nn.TypeText, Summary: "the pretrained model that reads text columns"},
 		{Name: "image_encoder", Type: nn.TypeText, Summary: "the pretrained model that reads images"},
 		{Name: "finetune", Type: nn.TypeText, Summary: "the text encoder or image model to fine-tune, as with --model"},
-		{Name: "one_line", Type: nn.TypeBoolean, Summary: "also chooses data.refit, data.hf_features and the other settings of the one-line command; the default from version 0.12 on"},
+		{Name: "one_line", Type: nn.TypeBoolean, Summary: "also chooses data.refit, data.hf_features and the other settings of the one-line command, unless you set it to `false`"},
 	}}}
 }
 

@@ -12,10 +12,9 @@
 //
 // # Resolving
 //
-// A job with pretrained models leaves most of its settings open. Filling them in is called resolving the job. [Pin]
-// downloads the models and fills in the settings that follow from their files. New calls Pin, and then fills in the
-// settings that depend on the data. The result, Job.Spec, is a complete job that gives bit-identical results when it is
-// run again. For a job with "model: auto", New first calls [Complete], which chooses the model from the data.
+// Filling in the settings that a job leaves open is called resolving the job, which package resolve does for New. The
+// result, Job.Spec, gives bit-identical results when it is run again, and New adds nothing to it then. [Complete] and
+// [Pin] run only the first stages: they choose the model of a job with "model: auto", and download pretrained models.
 //
 // A job with the field scale is first resolved as if it ran on one machine, and is then planned for its cluster.
 //

@@ -11,8 +11,7 @@
 // A frozen model needs no gradient. For it, the result is the median, over the channels, of the relative error of the
 // backbone's output. A median is used because a few huge channels would otherwise hide the errors of all others.
 //
-// The result depends only on the model, and is bit-identical on all machines. It decides a default, so changing the
-// method requires a new version of the defaults.
+// The result depends only on the model, and is bit-identical on all machines.
 //
 // # Cost
 //

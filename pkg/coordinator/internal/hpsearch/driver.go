@@ -5,8 +5,8 @@
 // # The life of a search
 //
 //  1. The leader validates the baseline job, which the trials vary, like any submitted job. It then commits the search
-//     with its request (see [Start]). All trials use the baseline's version of the defaults. The coordinators keep the
-//     uploaded data until the search ends.
+//     with its request (see [Start]). After an upgrade, further trials are derived from the resolved baseline. The
+//     coordinators keep the uploaded data until the search ends.
 //  2. The leader chooses each trial, commits its settings, and queues it as a job of the search's owner. It reads the
 //     results of the epochs from the job's replicated history, cancels the job if successive halving stops the trial,
 //     and commits the trial's result.

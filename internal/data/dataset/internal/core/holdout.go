@@ -23,7 +23,7 @@ const (
 func SplitterField() nn.Field {
 	return nn.Field{Name: "splitter", Type: nn.TypeInteger, Default: ExactSplitter, Min: Bound(FirstSplitter), Max: Bound(ContentSplitter),
 		Summary: "the version of the algorithm that splits records at random. Version 1 decides for each record independently, so the held-out fraction is only approximate. " +
-			"Version 2 draws records by their position in the file, and version 3 by their content. From `version` 0.12 on, lockstep chooses 3"}
+			"Version 2 draws records by their position in the file, and version 3 by their content. lockstep chooses 3 for a new job"}
 }
 
 // UnseenField returns the schema of the job field that restricts the held-out sets of a continued model.

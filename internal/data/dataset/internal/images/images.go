@@ -73,7 +73,7 @@ func Format() core.Format {
 				nn.Field{Name: "grey", Type: nn.TypeBoolean, Default: false, Summary: "reads images as grayscale: one channel instead of red, green and blue"},
 				nn.Field{Name: "stretch", Type: nn.TypeBoolean, Default: false,
 					Summary: "resizes the whole image to the size, instead of a center crop that keeps the aspect ratio. " +
-						"From version 0.12 on, lockstep turns this on unless the job sets a `crop_pct` below 1 or continues a model"},
+						"lockstep turns this on unless the job sets a `crop_pct` below 1 or continues a model"},
 				nn.Field{Name: "interpolation", Type: nn.TypeText, Default: "bilinear", Values: []string{"bilinear", "bicubic"}, Summary: "the resampling filter, antialiased as in Pillow"},
 				nn.Field{Name: "crop_pct", Type: nn.TypeNumber, Min: core.Bound(0.1), Max: core.Bound(1),
 					Summary: "resizes the image to size/crop_pct and then crops the center, as timm does. Without this field, lockstep takes the largest center crop and resizes it"},
@@ -81,15 +81,15 @@ func Format() core.Format {
 					Summary: "how the center crop of `crop_pct` rounds an offset of half a pixel. `even` matches timm and torchvision, and `down` matches the transformers library"},
 				nn.Field{Name: "background", Type: nn.TypeText, Default: "white", Values: []string{"white", "black"}, Summary: "the color behind transparent pixels"},
 				nn.Field{Name: "bit_depth", Type: nn.TypeInteger, Min: core.Bound(8), Max: core.Bound(16),
-					Summary: "the number of bits that 16-bit images actually use, such as 12 for values up to 4095. Higher values become white. From version " +
-						"0.9 on, lockstep estimates this from the training images, and older versions assume 16"},
+					Summary: "the number of bits that 16-bit images actually use, such as 12 for values up to 4095. Higher values become white. " +
+						"lockstep estimates this from the training images. A resolved job without the field has 16"},
 				nn.Field{Name: "black_level", Type: nn.TypeInteger, Min: core.Bound(0), Max: core.Bound(65535),
-					Summary: "an offset that is subtracted from the pixels of 16-bit images before `bit_depth` applies. Lower values become black. From " +
-						"version 0.10 on, lockstep estimates this from the training images, and older versions assume 0"},
+					Summary: "an offset that is subtracted from the pixels of 16-bit images before `bit_depth` applies. Lower values become black. " +
+						"lockstep estimates this from the training images. A resolved job without the field has 0"},
 				SkipUnlabeledField(),
 				nn.Field{Name: "masks", Type: nn.TypeTexts,
 					Summary: "how the segmentation masks among the images are named, such as `*.png` or `*mask*.png`. A mask is left out if its photo is in " +
-						"the same split. From version 0.12 on, lockstep finds the masks and fills in this field. With `[]`, all files are examples"},
+						"the same split. lockstep finds the masks and fills in this field. With `[]`, all files are examples"},
 				nn.Field{Name: "broken", Type: nn.TypeNumber, Default: 0.0, Min: core.Bound(0), Max: core.Bound(1),
 					Summary: "the largest fraction of a split's images that may be unreadable. lockstep skips unreadable images up to this limit, and reports an error above it"},
 				nn.Field{Name: "decoder", Type: nn.TypeInteger, Default: defaultDecoder, Min: core.Bound(FirstDecoder), Max: core.Bound(NewestDecoder),
