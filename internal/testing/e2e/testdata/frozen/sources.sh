@@ -287,3 +287,8 @@ short text-files "data: {format: table, train: mail, text_files: true, target: l
 short int8-taps 'version: "0.12"' "data: {$idx}" 'loss: cross_entropy' 'optimizer: adam' 'precision: mixed' \
 	'model: [{conv2d: {filters: 64, same: true}}, {residual: [{conv2d: {filters: 64, same: true}}, batch_norm, relu]}, {conv2d: {filters: 64, lr_factor: 0}},' \
 	'  {conv2d: {filters: 256, stride: 2, padding: 1}}, {conv2d: {filters: 80, kernel: 1}}, global_avg_pool, dense]'
+
+# From release 0.13 on, a resolved file says so. The second job is kept as `validate --resolved` prints it, with the
+# edition that its fields imply, which is not part of its hash.
+short resolved-field "data: {$numbers, target: c1, $held}" "$mlp" 'loss: mse' 'optimizer: adam'
+short resolved-implied-edition "data: {$numbers, target: c1, $held}" "$mlp" 'loss: mse' 'optimizer: adam' 'preshuffle: true'
