@@ -56,8 +56,6 @@ func newBed(workers, users int) (b *bed, err error) {
 
 func (b *bed) workers() int { return len(b.net.Hosts) - 1 - b.users }
 
-func (b *bed) address(host int) string { return b.net.Hosts[host].Address }
-
 func (b *bed) path(name string) string { return filepath.Join(b.dir, name) }
 
 // dilation returns how many times slower the test bed is than real machines with the given number of cores.
