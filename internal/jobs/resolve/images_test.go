@@ -44,15 +44,21 @@ func lossyMask(noise uint8, inside bool) uint8 {
 func darkPhoto(noise uint8, _ bool) uint8 { return noise / 16 }
 
 // paintedImages returns a folder with six oblong images for each name, in each of two classes. In a name, CLASS stands
-// for the class and # for the number of the image.
+// for the class and # for the number of the image. The prefixes "small " and "square " select other sizes.
 func paintedImages(t *testing.T, names map[string]painter) string {
 	t.Helper()
 	files := fstest.MapFS{}
 	for name, paint := range names {
+		size := image.Pt(48, 24)
+		if rest, ok := strings.CutPrefix(name, "small "); ok {
+			name, size = rest, image.Pt(40, 20)
+		} else if rest, ok := strings.CutPrefix(name, "square "); ok {
+			name, size = rest, image.Pt(48, 48)
+		}
 		for n := range 12 {
-			img, random := image.NewGray(image.Rect(0, 0, 48, 24)), rand.New(rand.NewPCG(uint64(n), uint64(len(name))))
+			img, random := image.NewGray(image.Rectangle{Max: size}), rand.New(rand.NewPCG(uint64(n), uint64(len(name))))
 			for i := range img.Pix {
-				x, y := i%48, i/48
+				x, y := i%size.X, i/size.X
 				img.SetGray(x, y, color.Gray{Y: paint(uint8(random.Uint32()), image.Pt(x, y).In(image.Rect(n+3, 3, n+21, 21)))})
 			}
 
@@ -113,10 +119,15 @@ func TestMasksAreLeftOut(t *testing.T) {
 		"a folder of masks": {map[string]painter{"CLASS/images/#.png": noisyPhoto, "CLASS/masks/#.png": flatMask}, nil, []string{"*masks*.png"}, 12},
 		"numbered masks": {map[string]painter{"CLASS/a (#).png": noisyPhoto, "CLASS/a (#)_mask.png": flatMask, "CLASS/a (#)_mask_1.png": flatMask},
 			nil, []string{"*mask*.png"}, 12},
-		"masks as JPEG files": {map[string]painter{"CLASS/images/#.jpg": noisyPhoto, "CLASS/masks/#.jpg": flatMask}, nil, []string{"*masks*.jpg"}, 12},
-		"masks with noise":    {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": lossyMask}, nil, []string{"*.png"}, 12},
-		"unpaired files stay": {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": flatMask, "CLASS/other#.png": noisyPhoto}, nil, []string{"*.png"}, 24},
+		"masks as JPEG files":      {map[string]painter{"CLASS/images/#.jpg": noisyPhoto, "CLASS/masks/#.jpg": flatMask}, nil, []string{"*masks*.jpg"}, 12},
+		"masks with noise":         {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": lossyMask}, nil, []string{"*.png"}, 12},
+		"unpaired files stay":      {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": flatMask, "CLASS/other#.png": noisyPhoto}, nil, []string{"*.png"}, 24},
+		"scaled masks":             {map[string]painter{"CLASS/#.jpg": noisyPhoto, "small CLASS/#.png": flatMask}, nil, []string{"*.png"}, 12},
+		"masks beside the classes": {map[string]painter{"CLASS/#.jpg": noisyPhoto, "masks/CLASS/#.png": flatMask}, nil, []string{"*masks*.png"}, 12},
 
+		"other proportions":     {map[string]painter{"CLASS/#.jpg": noisyPhoto, "square CLASS/#.png": flatMask}, nil, nil, 24},
+		"a class named label":   {map[string]painter{"photo/#.jpg": noisyPhoto, "label/#.png": flatMask, "invoice/#.png": flatMask}, nil, nil, 36},
+		"the labels of bottles": {map[string]painter{"bottle/#.jpg": noisyPhoto, "small bottle_label/#.png": flatMask}, nil, nil, 24},
 		"turned off":            {map[string]painter{"CLASS/#.jpg": noisyPhoto, "CLASS/#.png": flatMask}, []string{"data.masks=[]"}, nil, 24},
 		"people in face masks":  {map[string]painter{"CLASS/#.png": noisyPhoto, "CLASS/#_mask.png": noisyPhoto}, nil, nil, 24},
 		"drawings in two forms": {map[string]painter{"CLASS/#.jpg": flatMask, "CLASS/#.png": flatMask}, nil, nil, 24},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"image"
 	"path"
 	"regexp"
 	"slices"
@@ -32,6 +33,7 @@ type pairedName struct {
 	subjects []string
 	// pattern is the rest of the path, such as *mask*.png for cat/1_mask.png, and *.jpg for cat/1.jpg.
 	pattern string
+	class   string
 }
 
 // pairedNameOf divides the path of an image, relative to the folder of its split.
@@ -50,7 +52,16 @@ func pairedNameOf(f File, s core.Split) (n pairedName) {
 	}
 	n.subjects = slices.Insert(n.subjects, 0, strings.Join(words, " "))
 	n.pattern += "*" + path.Ext(name)
+	n.class = unicode15.ToLower(f.class)
 	return n
+}
+
+// mayMask reports whether the names allow n to be the mask of a photo with the same subject. A mask in another class
+// folder must repeat the photo's class, as masks/cat/1.png does for cat/1.jpg. The folders photo and label may just as
+// well be two classes whose files are both numbered from 1.
+func (n pairedName) mayMask(photo pairedName) bool {
+	namesSubject := func(word string) bool { return !roleWord.MatchString(word) }
+	return n.pattern != photo.pattern && (n.class == photo.class || slices.ContainsFunc(pathWord.FindAllString(photo.class, -1), namesSubject))
 }
 
 // maskFilter returns a function that reports whether a file of a split is a mask. That is the case if its name has one
@@ -135,8 +146,13 @@ func maskPatterns(ctx context.Context, e *core.Env, s core.Split) (patterns []st
 		return nil
 	})
 
+	isMask := func(p pair[int]) bool {
+		// Masks in a class folder of their own take that whole class with them, so they must fit their photos exactly.
+		mask, photo := looks[p.mask], looks[p.photo]
+		return mask.isMaskOf(photo) && (mask.size == photo.size || names[p.mask].class == names[p.photo].class)
+	}
 	for kind, pairs := range samples {
-		others := slices.DeleteFunc(slices.Clone(pairs), func(p pair[int]) bool { return looks[p.mask].isMaskOf(looks[p.photo]) })
+		others := slices.DeleteFunc(slices.Clone(pairs), isMask)
 		if 4*len(others) <= len(pairs) {
 			patterns = append(patterns, kind.mask)
 		}
@@ -162,7 +178,7 @@ func samplePairs(names []pairedName) map[pair[string]][]pair[int] {
 	samples := map[pair[string]][]pair[int]{}
 	for mask, n := range names {
 		for _, photo := range bySubject[n.subjects[0]] {
-			if kind := (pair[string]{n.pattern, names[photo].pattern}); kind.mask != kind.photo {
+			if kind := (pair[string]{n.pattern, names[photo].pattern}); n.mayMask(names[photo]) {
 				samples[kind] = append(samples[kind], pair[int]{mask, photo})
 			}
 		}
@@ -179,6 +195,7 @@ func samplePairs(names []pairedName) map[pair[string]][]pair[int] {
 
 // look summarizes the pixels of an image. It is zero for an image that cannot be decoded.
 type look struct {
+	size      image.Point
 	flat      float64 // the fraction of the pixels that have the same color as the pixel before them
 	binary    float64 // the fraction of the pixels that are nearly black or nearly white
 	thumbnail [16 * 16]byte
@@ -196,6 +213,7 @@ func lookOf(f File) (l look) {
 		return l
 	}
 
+	l.size = image.Pt(img.Width, img.Height)
 	r, g, b := img.RGB[0], img.RGB[1], img.RGB[2]
 	for i := 1; i < len(r); i++ {
 		if r[i] == r[i-1] && g[i] == g[i-1] && b[i] == b[i-1] {
@@ -211,8 +229,9 @@ func lookOf(f File) (l look) {
 	return l
 }
 
-// isMaskOf reports whether an image consists of areas of one color, and the photo does not. It also requires that the
-// two images differ, because a drawing is just as flat, and its copy as a JPEG file is not.
+// isMaskOf reports whether an image has the proportions of the photo and consists of areas of one color, while the photo
+// does not. It also requires that the two images differ, because a drawing is just as flat, and its copy as a JPEG file
+// is not.
 func (l look) isMaskOf(photo look) bool {
 	const (
 		minFlat       = 0.85 // Masks of defects reach 0.97, and photos of them at most 0.2.
@@ -220,6 +239,12 @@ func (l look) isMaskOf(photo look) bool {
 		minMargin     = 0.1
 		minDifference = 4 // in gray levels, on average
 	)
+	// Allow for the rounding of a scaled mask, and for a photo that its EXIF data turn upright while its mask has none.
+	aspect := func(size image.Point) float64 { return float64(max(size.X, size.Y)) / float64(min(size.X, size.Y)) }
+	if ratio := aspect(l.size) / aspect(photo.size); !(0.95 < ratio && ratio < 1.05) {
+		return false
+	}
+
 	difference := 0
 	for i, v := range l.thumbnail {
 		difference += int(max(v, photo.thumbnail[i]) - min(v, photo.thumbnail[i]))
