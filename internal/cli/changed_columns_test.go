@@ -159,7 +159,9 @@ func TestColumnThatNamesTheSplit(t *testing.T) {
 	const obeyed, ambiguous, feature = "marks are held out", "the column seems to mark rows", ""
 	for column, want := range map[string]string{
 		"x: train valid test": obeyed, "x: Training PublicTest PrivateTest": obeyed, "x: train val test restval": obeyed,
-		"is_train: True False": obeyed, "isTest: 0 1": obeyed, "train: T F": ambiguous, "split: 0 1 2": ambiguous,
+		"is_train: True False": obeyed, "isTest: 0 1": obeyed, "split: train_2017 val_2017": obeyed,
+		"train: T F": ambiguous, "train: 1 1 0": ambiguous, "x: train_2017 train_2017 test_2017": ambiguous,
+		"x: Strength_Training Interval_Training Fitness_Test": feature, "x: train training test": feature, "split: 0 1 2": feature,
 		"x: train bus car": feature, "x: dev test prod": feature, "x: train bus test": feature, "x: dev sales test training": feature,
 		"is_valid: True False": feature, "train: ICE RE S": feature, "split: 0.5 1 2": feature, "split: 31 35 42": feature,
 	} {
@@ -171,6 +173,11 @@ func TestColumnThatNamesTheSplit(t *testing.T) {
 		for _, message := range []string{obeyed, ambiguous} {
 			if strings.Contains(out, message) != (message == want) {
 				t.Errorf("%s: want the message %q:\n%s", column, want, out)
+			}
+		}
+		if want == ambiguous {
+			if out := typedLine(t, "validate t.csv --target units --set data.test.column="+name); !strings.Contains(out, obeyed) || strings.Contains(out, ambiguous) {
+				t.Errorf("%s: the column is not obeyed on request:\n%s", column, out)
 			}
 		}
 	}

@@ -62,6 +62,9 @@ func SplitOf(name string) string {
 // names than it does now.
 func ExactSplitOf(name string) string { return matchedSplit(exactName.FindStringSubmatch(name)) }
 
+// IsSplitWord reports whether a name is nothing but the keyword of a split, such as train, Testing or valset.
+func IsSplitWord(name string) bool { return keyword.MatchString(name) }
+
 // AmongClasses returns the function that maps folder names to splits where the names could also be classes. It returns
 // SplitOf if every name has a split keyword and one is a training split. Otherwise it returns the stricter
 // ExactSplitOf.

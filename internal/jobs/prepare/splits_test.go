@@ -213,6 +213,8 @@ func TestSplitColumnIsObeyed(t *testing.T) {
 	}{
 		{"split", []string{"train", "train", "train", "val", "test"}, nil, "180 train, 60 val, 60 test"},
 		{"is_train", []string{"1", "1", "0"}, nil, "180 1, 20 1, 100 0"},
+		{"train", []string{"1", "1", "0"}, []string{"data.test={column: train}"}, "180 1, 20 1, 100 0"},
+		{"test", []string{"no", "no", "yes"}, []string{"data.test={column: test}"}, "180 no, 20 no, 100 yes"},
 		{"part", []string{"train", "train", "dev"}, nil, "160 train, 100 dev, 40 train"},
 		{"split", []string{"train", "train", "test"}, []string{"data.test={column: split, folds: 4, fold: 1}"}, "135 train, 15 train, 50 train"},
 	} {

@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -19,8 +20,14 @@ import (
 // A split column names the split of each row. It holds either words such as train and test, or is a flag such as
 // is_test.
 
-// flagName matches the name of a split column that is a flag. Its group is not empty if the flag marks the test rows.
-var flagName = regexp.MustCompile(`(?i)^is[_ .-]?(?:train|training|(test))$`)
+var (
+	// splitName matches a name that leaves no doubt that the column names splits.
+	splitName = regexp.MustCompile(`(?i)^((data|dataset|train[_ .-]?test)[_ .-]?)?split$`)
+	// flagName matches the name of a split column that is a flag. The first group is the prefix "is". Without it, the flag
+	// may mean something else, such as job training, and is obeyed only on request. The second group is not empty if the
+	// flag marks the test rows.
+	flagName = regexp.MustCompile(`(?i)^(is[_ .-]?)?(?:train|training|(test))$`)
+)
 
 // markReader interprets the values of one split column, and remembers the result for each distinct value.
 type markReader struct {
@@ -53,17 +60,19 @@ func roleOf(column, value string) (role partition.Role, ok bool) {
 	if match := flagName.FindStringSubmatch(column); match != nil {
 		yes := slices.Contains([]string{"1", "1.0", "true", "t", "yes", "y"}, unicode15.ToLower(value))
 		no := slices.Contains([]string{"0", "0.0", "false", "f", "no", "n"}, unicode15.ToLower(value))
-		if marksTest := match[1] != ""; yes && marksTest || no && !marksTest {
+		switch marksTest := match[2] != ""; {
+		case yes && marksTest, no && !marksTest:
 			return partition.InTest, true
+		case yes, no:
+			return partition.InTraining, true
 		}
-		return partition.InTraining, yes || no
 	}
 
-	// COCO has a split called "restval", which is conventionally trained on. FER2013 has PublicTest and PrivateTest.
+	// COCO has a split called "restval", which is conventionally trained on.
 	if value == "restval" {
 		return partition.InTraining, true
 	}
-	switch inventory.ExactSplitOf(strings.TrimPrefix(strings.TrimPrefix(value, "Public"), "Private")) {
+	switch inventory.ExactSplitOf(withoutVisibility(value)) {
 	case inventory.Train:
 		return partition.InTraining, true
 	case inventory.Validation:
@@ -72,6 +81,33 @@ func roleOf(column, value string) (role partition.Role, ok bool) {
 		return partition.InTest, true
 	}
 	return partition.InTraining, false
+}
+
+// withoutVisibility removes the prefixes of PublicTest and PrivateTest, into which competitions divide their test rows.
+func withoutVisibility(value string) string {
+	return strings.TrimPrefix(strings.TrimPrefix(value, "Public"), "Private")
+}
+
+// isEvident reports whether a column whose values all name splits cannot be an ordinary category instead, such as one
+// with "Strength Training" and "Fitness Test". Either its name says that it marks splits, or its values are bare words
+// with one spelling for each split.
+func isEvident(column string, roles map[string]partition.Role) bool {
+	if match := flagName.FindStringSubmatch(column); splitName.MatchString(column) || match != nil && match[1] != "" {
+		return true
+	}
+
+	spellings := map[partition.Role]string{}
+	for value, role := range roles {
+		if value == "restval" {
+			continue
+		}
+		word := withoutVisibility(value)
+		if !inventory.IsSplitWord(word) || cmp.Or(spellings[role], word) != word {
+			return false
+		}
+		spellings[role] = word
+	}
+	return true
 }
 
 // marker assigns rows to the splits that the job's split column names.
@@ -116,8 +152,8 @@ type SplitColumn struct {
 	Test, Validation int    // the numbers of rows that are marked for these splits
 }
 
-// FindSplitColumn returns the first column in which every value is the name of a split, and which marks both training
-// rows and held-out rows. All values must qualify, because "train" means something else next to "bus".
+// FindSplitColumn returns the first column in which every value is evidently the name of a split, and which marks both
+// training rows and held-out rows. All values must qualify, because "train" means something else next to "bus".
 //
 // A column that is named like "split" leaves no such doubt, so it may have other values too. The job then fails at the
 // first of them, because only the user knows whether a row that is marked "holdout" or "extra" may be trained on.
@@ -154,7 +190,7 @@ func FindSplitColumn(ctx context.Context, o *CSV, e *core.Env, whole core.Split)
 
 	for _, c := range candidates {
 		test, validation := c.sizes[partition.InTest], c.sizes[partition.InValidation]
-		if c.sizes[partition.InTraining] > 0 && test+validation > 0 {
+		if c.sizes[partition.InTraining] > 0 && test+validation > 0 && isEvident(c.name, c.roles) {
 			return SplitColumn{Name: c.name, Test: test, Validation: validation}, err
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/wording"
-	"github.com/lockstep-ml/lockstep/internal/data/inventory"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
@@ -245,7 +245,7 @@ func (w *warner) warnInput(col *csvColumn) {
 	case w.Opts.isSeries && col.Name == w.Opts.Target:
 	case isSplitColumn(col):
 		w.warn(field, "the column seems to mark rows as training or test data, but the job uses it as an input and trains on all rows. To "+
-			"hold out the rows with the value \"test\", use %s. To ignore the column, use %s",
+			"hold out the rows that it marks for testing, use %s. To ignore the column, use %s",
 			remedy.Set("data.test", map[string]string{"column": col.Name}), remedy.Column(col.Name, "ignore"))
 	case col.Present == 0 && (number || col.Type == core.ColDate):
 		w.warnOf(finding.Empty, field, "the column has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",
@@ -266,31 +266,22 @@ func (w *warner) warnInput(col *csvColumn) {
 	}
 }
 
-var (
-	// splitFlagName matches the name of a column that flags training rows or test rows, such as "is_train". It does not
-	// match "is_valid", which usually means something else.
-	splitFlagName = regexp.MustCompile(`(?i)^(is[_ .-]?(train|training|test)|train)$`)
-	splitName     = regexp.MustCompile(`(?i)^((data|dataset|train[_ .-]?test)[_ .-]?)?split$`)
-)
-
-// isSplitColumn reports whether a column appears to record which split each row belongs to, judging by the column's name
-// or its categories. A new job obeys such a column, unless its values are ambiguous or the job chooses other test rows.
+// isSplitColumn reports whether a job could be split by the column, which has one value for its training rows and others
+// for held-out rows. A new job obeys such a column by itself, unless it may mean something else, or the job chooses
+// other test rows.
 func isSplitColumn(col *csvColumn) bool {
-	values := len(col.Categories)
-	if col.Type == core.ColNumber && !col.Fraction && col.Min >= 0 && col.Max <= 3 {
-		values = int(col.Max-col.Min) + 1
-	} else if col.Type != core.ColCategory {
-		return false
-	}
-	if values == 2 && splitFlagName.MatchString(col.Name) || values >= 2 && values <= 4 && splitName.MatchString(col.Name) {
-		return true
+	values := col.Categories
+	if col.Type == core.ColNumber && !col.Fraction && col.Min == 0 && col.Max == 1 {
+		values = []string{"0", "1"}
 	}
 
-	// Require every category to be the name of a split, because "train" and "test" mean something else next to "bus" or
-	// "sales". The prefix "rest" is removed because COCO has a split called "restval".
-	counts := map[string]int{}
-	for _, category := range col.Categories {
-		counts[inventory.SplitOf(strings.TrimPrefix(category, "rest"))]++
+	var sizes partition.Sizes
+	for _, value := range values {
+		role, ok := roleOf(col.Name, value)
+		if !ok {
+			return false
+		}
+		sizes[role]++
 	}
-	return counts[inventory.Train] > 0 && counts[inventory.Validation]+counts[inventory.Test] > 0 && counts[""] == 0
+	return sizes[partition.InTraining] == 1 && sizes[partition.InTest] > 0
 }
