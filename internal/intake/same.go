@@ -54,7 +54,9 @@ func repeatsStep() step[bool] {
 		if err := errors.Join(errWritten, errOld, errNow); err != nil {
 			return false, err
 		}
-		if defaults.Of(written).Resolved || mayHideOverrides(written, old.Spec(), now.Spec()) {
+
+		isDecided := defaults.Of(written).Resolved && !written.NeedsPlan()
+		if isDecided || mayHideOverrides(written, old.Spec(), now.Spec()) {
 			return false, nil
 		}
 		return resolve.DiffersByDefaults(written, old.Spec(), now.Spec()), nil

@@ -62,9 +62,9 @@ func (s *Spec) withMark(written *source) (*Spec, error) {
 }
 
 // isFromModule reports whether lockstep.torch has translated the job from a PyTorch script. The script has decided every
-// setting, and a default would make the weights differ from PyTorch's. The exception is a script that asks for a plan.
+// setting, and a default would make the weights differ from PyTorch's. A script that asks for a plan gets only that plan.
 func (s *Spec) isFromModule(written *source) bool {
-	return s.Data.Format == "arrays" && scalarOf(written.root.field("start").field("weights")) == ModuleWeights && !s.NeedsPlan() && s.statesTraining()
+	return s.Data.Format == "arrays" && scalarOf(written.root.field("start").field("weights")) == ModuleWeights && s.statesTraining()
 }
 
 // isSavedWithoutField reports whether a file is a resolved job that one of the releases 0.9 to 0.12 has saved. Such a

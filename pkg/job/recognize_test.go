@@ -138,7 +138,7 @@ func TestTheFormsOfAResolvedJob(t *testing.T) {
 	}
 }
 
-func TestJobsOfPyTorchModulesAreResolvedUnlessTheyAskForAPlan(t *testing.T) {
+func TestJobsOfPyTorchModulesAreResolved(t *testing.T) {
 	files, _ := filepath.Glob(storedJobs + "modules/*/job.yaml")
 	if len(files) == 0 {
 		t.Fatal("no modules")
@@ -147,7 +147,7 @@ func TestJobsOfPyTorchModulesAreResolvedUnlessTheyAskForAPlan(t *testing.T) {
 		if _, err := decodeFile(t, file).Resolved(); err != nil {
 			t.Errorf("%s: %v", file, err)
 		}
-		if defaults.Of(decodeFile(t, file, "scale.machines=4")).Resolved {
+		if _, err := decodeFile(t, file, "scale.machines=4").Resolved(); err == nil {
 			t.Errorf("%s is resolved before it is planned", file)
 		}
 	}

@@ -95,6 +95,12 @@ func TestJobsOfPyTorchModulesGetNoDefaults(t *testing.T) {
 		if count.Load() != 0 || !bytes.Equal(j.Spec.Canonical(), written.Canonical()) || j.Spec.Edition != edition.First {
 			t.Errorf("%s becomes\n%s", module, j.Spec.Canonical())
 		}
+
+		// The argument machines adds a plan, and nothing else.
+		planned := resolved(t, root, string(text), append(overrides, "scale.machines=4")...).Spec
+		if changed := resolve.ChangedFields(written, planned); !slices.Equal(changed, []string{"scale"}) {
+			t.Errorf("the plan for %s changes %q", module, changed)
+		}
 	}
 }
 

@@ -32,12 +32,10 @@ func (c *Conn) AdaptToLeader(ctx context.Context, request *pb.SubmitRequest, may
 	}
 
 	given, level := &jobfile.Job{Spec: spec, Root: request.DataRoot}, spec.FeatureLevel()
+	isResolved := defaults.Of(spec).Resolved
 	switch {
-	case defaults.Of(spec).Resolved:
-		request.JobYaml, request.Overrides = spec.Text(), nil
-	case !mayResolve || !c.hasData(ctx, given):
-		c.askForOlderDefaults(request, spec, leader)
-	default:
+	// Even a resolved job may ask for a plan, for which the leader would use the planner of an older release.
+	case mayResolve && (!isResolved || spec.NeedsPlan()) && c.hasData(ctx, given):
 		reading, end := display.Reading(ctx, c.on.Log)
 		j, err := given.Resolve(reading)
 		end()
@@ -46,6 +44,10 @@ func (c *Conn) AdaptToLeader(ctx context.Context, request *pb.SubmitRequest, may
 		}
 		useResolved(request, given)
 		level = j.FeatureLevel()
+	case isResolved:
+		request.JobYaml, request.Overrides = spec.Text(), nil
+	default:
+		c.askForOlderDefaults(request, spec, leader)
 	}
 
 	// The leader would only complain of an unknown field, which the user has never written.
