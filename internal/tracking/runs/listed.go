@@ -52,22 +52,23 @@ func (l *lister) parse(field []byte) map[string]string {
 	return settings
 }
 
-// listedFields splits a job file into the top-level fields from which a list takes the run's settings. They quote no
-// training data. Lockstep has written the file, so a line begins with a letter exactly if it begins such a field.
-func listedFields(file []byte) (fields [][]byte) {
+// topLevelFields splits a job file into its top-level fields and comments. Indented lines, blank lines and the items of a
+// list belong to the field before them.
+func topLevelFields(file []byte) (fields [][]byte) {
 	start, end := 0, 0
 	for line := range bytes.Lines(file) {
-		if end > 0 && 'a' <= line[0] && line[0] <= 'z' {
+		if end > 0 && !strings.ContainsRune(" \t\r\n-", rune(line[0])) {
 			fields, start = append(fields, file[start:end]), end
 		}
 		end += len(line)
 	}
-	fields = append(fields, file[start:])
+	return append(fields, file[start:])
+}
 
-	for i, field := range fields {
-		fields[i] = RedactJobFile(field)
-	}
-	return slices.DeleteFunc(fields, func(field []byte) bool { return len(field) > maxListedSection })
+// listedFields returns the top-level fields of a job file from which a list takes the run's settings. They quote no
+// training data.
+func listedFields(file []byte) [][]byte {
+	return slices.DeleteFunc(topLevelFields(RedactJobFile(file)), func(field []byte) bool { return len(field) > maxListedSection })
 }
 
 // listed returns the settings that lists show for a run, and the sorted names of those that the user or a search has

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"maps"
-	"regexp"
 	"slices"
 )
 
@@ -32,21 +31,17 @@ func (r *Run) Redact() {
 	}
 }
 
-// prefixField matches the field shared_prefix of a job file, including its indented lines.
-var prefixField = regexp.MustCompile(`(?m)^shared_prefix:.*(?:\n[ \t].*)*`)
-
 // RedactJobFile removes the tokens of the shared prefix from a job file. They spell out the text with which the training
 // records begin, such as a system prompt. The result is still a valid job, which finds its prefix in the data again.
 func RedactJobFile(text []byte) []byte {
-	if !bytes.Contains(text, []byte("shared_prefix")) { // A job file may have megabytes, for which the pattern is slow.
-		return text
-	}
-	return prefixField.ReplaceAllFunc(text, func(field []byte) []byte {
-		if !bytes.Contains(field, []byte("tokens")) {
-			return field
+	fields := topLevelFields(text)
+	for i, field := range fields {
+		if bytes.HasPrefix(field, []byte("shared_prefix:")) && bytes.Contains(field, []byte("tokens")) {
+			lineEnd := field[len(bytes.TrimSuffix(field, []byte("\n"))):]
+			fields[i] = append([]byte("shared_prefix: true"), lineEnd...)
 		}
-		return []byte("shared_prefix: true")
-	})
+	}
+	return bytes.Join(fields, nil)
 }
 
 // JobFor is like [Store.Job], but redacts the file unless seesData returns true for the run's owner.
