@@ -103,7 +103,7 @@ END
 result() {
 	run=$1-$2-$3
 	if [ ! -e "$run.jsonl" ]; then
-		"$lockstep" train "$1.yaml" --set version=0.12 --set precision="$2" --set seed="$3" --workers 1 --threads 1 --json \
+		"$lockstep" train "$1.yaml" --set precision="$2" --set seed="$3" --workers 1 --threads 1 --json \
 			--runs none -o "$run.safetensors" >"$run.part"
 		rm "$run.safetensors"
 		mv "$run.part" "$run.jsonl"

@@ -62,7 +62,7 @@ END
 result() {
 	run=$1-$2-$4
 	if [ ! -e "$run.jsonl" ]; then
-		"$lockstep" train "$1.yaml" --set version=0.12 --set "$3" --set seed="$4" --workers 1 --threads 1 --json \
+		"$lockstep" train "$1.yaml" --set "$3" --set seed="$4" --workers 1 --threads 1 --json \
 			--runs none -o "$run.safetensors" >"$run.part"
 		rm "$run.safetensors"
 		mv "$run.part" "$run.jsonl"

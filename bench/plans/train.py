@@ -44,8 +44,8 @@ class Runs:
 
 
 def key(resolved: str) -> str:
-    """Hashes a resolved job. Its scale and its version have done their work, and do not change the weights."""
-    text = re.sub(r"(?m)^scale: .*\n", "", resolved)
+    """Hashes a resolved job. Its scale and its version have done their work, and its edition follows from its network."""
+    text = re.sub(r"(?m)^(scale|resolved|edition): .*\n", "", resolved)
     text = re.sub(r"(?m)^version: .*", 'version: "0.9"', text)
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 

@@ -54,10 +54,10 @@ const tunedAdam = "optimizer.adamw.beta1=0.8 optimizer.adamw.beta2=0.95 schedule
 // recorded selects the numerics with which the recorded results were trained. Their defaults were those of release 0.8.
 const recorded = "edition=9"
 
-// largeSize returns the suite of jobs that are too large to train here, and are only simulated. They are planned with
-// the defaults of the given lockstep version, for machines with the given number of cores.
-func largeSize(version string, cores int) size {
-	return size{name: "large", cores: cores, simulated: []int{planned}, set: "version=" + version, tasks: []task{
+// largeSize returns the suite of jobs that are too large to train here, and are only simulated. They are planned for
+// machines with the given number of cores.
+func largeSize(cores int) size {
+	return size{name: "large", cores: cores, simulated: []int{planned}, tasks: []task{
 		{name: "distilbert", title: "DistilBERT", data: "splits/wordnet", file: "bench/quality/distilbert.yaml", heldOut: true},
 		{name: "minilm", title: "MiniLM-L6", data: "splits/clinc", file: "bench/quality/minilm.yaml", heldOut: true},
 		{name: "resnet18", title: "ResNet-18", data: "splits/cifar-small", file: "bench/quality/resnet18.yaml", heldOut: true},
@@ -65,8 +65,8 @@ func largeSize(version string, cores int) size {
 }
 
 // nightSize returns the suite of one-line jobs that take hours on one machine of 16 cores, and are only simulated.
-func nightSize(version string) size {
-	return size{name: "night", cores: 16, simulated: []int{planned, 32}, set: "version=" + version, tasks: []task{
+func nightSize() size {
+	return size{name: "night", cores: 16, simulated: []int{planned, 32}, tasks: []task{
 		{name: "bert", title: "BERT-base", data: "splits/long-texts", file: "bench/quality/bert.yaml"},
 		{name: "resnet50", title: "ResNet-50", data: "splits/photos", file: "bench/quality/resnet50.yaml", standsFor: 100_000.0 / photoNames},
 		{name: "chats", title: "LoRA, 1.1 billion parameters", data: "splits/chats", file: "bench/quality/chats.yaml"},

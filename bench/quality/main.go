@@ -99,12 +99,8 @@ func selected(list, name string) bool {
 	return list == "" || slices.Contains(strings.Split(list, ","), name)
 }
 
-// newestVersion returns the last of the versions that the flag lists.
-func (o options) newestVersion() string { return o.version[strings.LastIndex(o.version, ",")+1:] }
-
 func (o options) chosenSize() (size, error) {
-	newest := o.newestVersion()
-	for _, s := range append(sizes(), largeSize(newest, o.cores), nightSize(newest)) {
+	for _, s := range append(sizes(), largeSize(o.cores), nightSize()) {
 		if s.name == o.size {
 			return s, nil
 		}

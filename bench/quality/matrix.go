@@ -140,7 +140,7 @@ func (m *matrix) ends(ctx context.Context, p plans) {
 		s, err := newSample(ctx, j, 1, 1, job.Setting{Path: "lanes", Value: lanes}, job.Setting{Path: "global_batch", Value: lanes})
 		m.errs = append(m.errs, err)
 		if err == nil {
-			m.measure(ctx, p, s, cell{Job: p.key(), Program: program, Workers: workers, Release: m.newestVersion()})
+			m.measure(ctx, p, s, cell{Job: p.key(), Program: program, Workers: workers, Release: m.version})
 		}
 	}
 }

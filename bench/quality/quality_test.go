@@ -232,7 +232,7 @@ func TestRecordedPlansAreNoSlowerOnAFasterLink(t *testing.T) {
 			}
 		}
 	}
-	if want := machineCounts * len(nightSize(version).tasks); compared < want {
+	if want := machineCounts * len(nightSize().tasks); compared < want {
 		t.Errorf("the results have %d pairs of links, want at least %d", compared, want)
 	}
 }

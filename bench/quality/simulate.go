@@ -13,7 +13,6 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
@@ -92,9 +91,8 @@ func (s size) clusters() (all []target) {
 	return all
 }
 
-// compareVersions plans the task for each cluster with each of the versions that the flag lists. It also returns the
-// setup of each row of the comparison.
-func (m *matrix) compareVersions(ctx context.Context, p plans) (c comparison, setups []bench.Setup, err error) {
+// comparePlans plans the task for each cluster. It also returns the setup of each row of the comparison.
+func (m *matrix) comparePlans(ctx context.Context, p plans) (c comparison, setups []bench.Setup, err error) {
 	if c, err = p.newComparison(ctx, p.one); err != nil {
 		return c, nil, err
 	}
@@ -107,16 +105,14 @@ func (m *matrix) compareVersions(ctx context.Context, p plans) (c comparison, se
 	}
 
 	add("", target{}, p.one)
-	for version := range strings.SplitSeq(m.version, ",") {
-		s := p.size
-		s.set = "version=" + version
-		for _, to := range s.clusters() {
-			j, err := p.plan(ctx, m.data, s, to)
-			if err != nil {
-				return c, nil, err
-			}
-			add(version, to, j)
+	s := p.size
+	s.set = "" // The overrides of a suite are only for its recorded results.
+	for _, to := range s.clusters() {
+		j, err := p.plan(ctx, m.data, s, to)
+		if err != nil {
+			return c, nil, err
 		}
+		add(m.version, to, j)
 	}
 	return c, setups, nil
 }
@@ -204,7 +200,7 @@ func (t task) describe(j *prepare.Job) planRow {
 // storePlans appends the plans of a task to the file of simulations. It also encodes the data, which later commands
 // then find in the cache.
 func (m *matrix) storePlans(ctx context.Context, p plans) {
-	c, _, err := m.compareVersions(ctx, p)
+	c, _, err := m.comparePlans(ctx, p)
 	if err == nil {
 		err = appendLine(m.simulations, c)
 	}
@@ -226,7 +222,7 @@ func (m *matrix) measureProfiles(ctx context.Context, p plans) error {
 	if m.again {
 		known = nil
 	}
-	c, setups, err := m.compareVersions(ctx, p)
+	c, setups, err := m.comparePlans(ctx, p)
 	if err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ func (o options) checkTraffic(ctx context.Context) error {
 
 // compareTraffic prints the real and the simulated bytes of one task, whose data are in the given folder.
 func (o options) compareTraffic(ctx context.Context, t task, data string) error {
-	j, err := t.plan(ctx, data, size{set: "version=" + o.version}, target{})
+	j, err := t.plan(ctx, data, size{}, target{})
 	if err != nil {
 		return err
 	}

@@ -1,5 +1,4 @@
 name: convnext
-version: "0.12"
 data: {format: images, train: photos, size: 224, stretch: false}
 model:
   - conv2d: {filters: 96, kernel: 4, stride: 4}

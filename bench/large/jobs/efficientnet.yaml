@@ -1,5 +1,4 @@
 name: efficientnet
-version: "0.12"
 data: {format: images, train: photos, size: 224, stretch: false}
 model:
   - conv2d: {filters: 32, stride: 2, padding: 1, bias: false}

@@ -1,5 +1,4 @@
 name: gpt128
-version: "0.12"
 data: {format: text, train: text.txt, length: 128}
 model:
   - embedding: {dim: 768, deviation: 0.02}

@@ -1,5 +1,4 @@
 name: gpt256
-version: "0.12"
 data: {format: text, train: text.txt, length: 256}
 model:
   - embedding: {dim: 768, deviation: 0.02}

@@ -1,5 +1,4 @@
 name: resnext50
-version: "0.12"
 data: {format: images, train: photos, size: 224, stretch: false}
 model:
   - conv2d: {filters: 64, kernel: 7, stride: 2, padding: 3, bias: false}

@@ -1,6 +1,5 @@
 # A U-Net. Its output is averaged over the pixels, so that it can learn the classes of the photos.
 name: unet
-version: "0.12"
 data: {format: images, train: photos, size: 224, stretch: false}
 model:
   - conv2d: {filters: 64, padding: 1, bias: false}
