@@ -246,8 +246,9 @@ func (r *resolver) resolve(ctx context.Context) (*Result, error) {
 func (r *resolver) dropVersion() (err error) {
 	d := r.draft()
 	if v := defaults.Of(r.spec).Version; v != 0 && v < defaults.Newest {
-		d.Note(fmt.Sprintf("the job names version %s, but gets today's defaults, those of %s; to get the old model again, train its resolved job, "+
-			"such as the job.yaml of its run; otherwise remove the version", v.Release(), defaults.Newest.Release()))
+		d.Note(fmt.Sprintf("the job names version %s, but gets today's defaults, those of %s; remove the version to accept that. "+
+			"To get the old model again, train the job.yaml of its run, with --data-root set to the folder of the original job; "+
+			"if this file is such a resolved job that was edited, add `resolved: true`", v.Release(), defaults.Newest.Release()))
 	}
 	r.spec, err = without(d.Spec, "version")
 	return err
