@@ -29,7 +29,8 @@ This page has the text of ~lockstep help COMMAND~ for every command, and at its 
 
 The exit code is 0 after success, %d after a failure, %d if the command line, a job file or a config file is wrong, and %d after Ctrl-C.
 No output may replace an input, except a continued model, and a job file that init completes, or that tune rewrites with --search.
-lockstep also refuses to write a model, a job file or a backup over an existing file with a table's extension, such as .csv, or a model over a job file.
+An output replaces only an empty file, or one whose content is of its own kind, such as earlier predictions or another ONNX model.
+Plain text and NumPy arrays do not show whether they are predictions, so predict moves such a file aside unless it has written it itself.
 Control characters are printed as escapes, except in generated text and in formats for programs, such as JSON, or CSV in a file or pipe.
 `
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/userio/outfile"
 	"github.com/lockstep-ml/lockstep/internal/workflow/backup"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -22,7 +21,7 @@ are not saved.`, 1,
 			return backup.Save(ctx, c, out, args[0], models)
 		})
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
-		return outfile.Guard(cmd.Context(), []outfile.Output{{Flag: "the argument FILE", Path: args[0], Kind: filekind.Zip | filekind.AnyJSON}})
+		return outfile.Guard(cmd.Context(), outfile.Named("the argument FILE", args[0], outfile.Backup))
 	}
 	cmd.Flags().BoolVar(&models, "models", false, "include the models")
 	return cmd

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/cli/jobview"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
@@ -218,14 +217,14 @@ enough free memory to train the job.`,
 				return usererr.Usage(errors.New("--unfinished always writes a self-contained model, so leave out --without-base"))
 			}
 			typed := path != ""
+			if err := outfile.Guard(cmd.Context(), outfile.Named("--out", path, outfile.ModelFile)); err != nil {
+				return err
+			}
 			if path == "" && unfinished {
 				path = unfinishedPath(args[0])
 			}
 			if path == "" {
 				path = args[0] + ".safetensors"
-			}
-			if err := outfile.Guard(cmd.Context(), []outfile.Output{{Flag: "--out", Path: path, Kind: filekind.Model}}); err != nil {
-				return err
 			}
 			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				var origin *outfile.Origin

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/userio/outfile"
@@ -34,12 +33,12 @@ about the last thousand steps, also of a job that has ended, until they train an
 		Example: "  lockstep trace digits-1\n  lockstep train job.yaml --trace job.trace.json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := outfile.Guard(cmd.Context(), outfile.Named("--out", out, outfile.Trace)); err != nil {
+				return err
+			}
 			typed := out != ""
 			if !typed {
 				out = args[0] + ".trace.json"
-			}
-			if err := outfile.Guard(cmd.Context(), []outfile.Output{{Flag: "--out", Path: out, Kind: filekind.AnyJSON}}); err != nil {
-				return err
 			}
 			if err := outfile.Check(out); err != nil {
 				return err

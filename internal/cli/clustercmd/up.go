@@ -57,7 +57,7 @@ func NewUp(r job.Reader) *cobra.Command {
 			"  lockstep up --listen 10.0.0.2:7400 --join 10.0.0.1:7400 --authority authority",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if err := outfile.Guard(cmd.Context(), outfile.Named("--audit", cmd.Flag("audit").Value.String())); err != nil {
+			if err := outfile.Guard(cmd.Context(), outfile.Named("--audit", cmd.Flag("audit").Value.String(), "")); err != nil {
 				return err
 			}
 			u.info = cmd.ErrOrStderr()

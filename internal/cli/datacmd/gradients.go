@@ -19,7 +19,7 @@ import (
 // writeGradients runs one training step on a job's first records, and writes the resulting gradients, buffers and
 // losses to a safetensors file.
 func writeGradients(ctx context.Context, jobFile string, j *prepare.Job, path string) error {
-	if err := outfile.Guard(ctx, outfile.Named("--gradients", path), outfile.Job(jobFile, j.Spec, j.Root)); err != nil {
+	if err := outfile.Guard(ctx, outfile.Named("--gradients", path, outfile.Gradients), outfile.Job(jobFile, j.Spec, j.Root)); err != nil {
 		return err
 	}
 	if err := outfile.Check(path); err != nil {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
@@ -58,7 +57,7 @@ model with --model, or a job file with model: auto.`,
 	cliflag.AutoJob(&f, cmd.Flags())
 	cliflag.Training(&f, cmd)
 	cmd.Flags().StringVarP(&out, "out", "o", "", "job file to write (default: standard output)")
-	cmd.Flags().BoolVar(&force, "force", false, "replace the file if it exists")
+	cmd.Flags().BoolVar(&force, "force", false, "replace an existing job file")
 	return cmd
 }
 
@@ -68,7 +67,7 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	spec, _, root, err := f.Load(cmd.Context())
 	if err == nil {
 		// The input job file is not protected from being overwritten, because --force may complete it in place.
-		outputs := []outfile.Output{{Flag: "--out", Path: out, Kind: filekind.Job | filekind.JSON}}
+		outputs := outfile.Named("--out", out, outfile.JobFile)
 		err = outfile.Guard(cmd.Context(), outputs, outfile.Job("", spec, root), f.Folder(spec, root))
 	}
 	if err != nil {

@@ -85,7 +85,7 @@ func NewEval(r job.Reader) *cobra.Command {
 			if err := list.check(asJSON, corpus.Dir); err != nil {
 				return err
 			}
-			u.outputs = outfile.Named("--out", list.out)
+			u.outputs = outfile.Named("--out", list.out, outfile.Mistakes)
 			if err := corpus.Open(cmd.Context(), u.options(), cmd.ErrOrStderr()); err != nil {
 				return err
 			}

@@ -69,7 +69,7 @@ test data when the values of a column are shuffled.`,
 			if err := errors.Join(u.checkRecords(cmd), e.check()); err != nil {
 				return err
 			}
-			u.input, u.outputs = cmd.InOrStdin(), outfile.Named("--out", e.out)
+			u.input, u.outputs = cmd.InOrStdin(), outfile.Named("--out", e.out, outfile.PNG)
 			m, err := u.open(cmd.Context())
 			if err != nil {
 				return err

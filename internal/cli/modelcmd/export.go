@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/task/tasks"
@@ -73,9 +72,9 @@ func NewExport(r job.Reader) *cobra.Command {
 			u.path, u.labeled = strings.Join(args, ""), u.records != ""
 			u.outputs = []outfile.Output{
 				{Flag: "--hf", Path: toFolder},
-				{Flag: "--gguf", Path: toGGUF, Kind: filekind.Model},
-				{Flag: "--onnx", Path: toONNX, Kind: filekind.Model},
-				{Flag: "--safetensors", Path: toSafetensors, Kind: filekind.Model, Successor: true},
+				{Flag: "--gguf", Path: toGGUF, Kind: outfile.GGUF},
+				{Flag: "--onnx", Path: toONNX, Kind: outfile.ONNX},
+				{Flag: "--safetensors", Path: toSafetensors, Kind: outfile.ModelFile, Successor: true},
 			}
 			if toGGUF != "" {
 				if err := exportGGUF(cmd, u, toGGUF, ggufType); err != nil || toONNX+toSafetensors+toFolder == "" {

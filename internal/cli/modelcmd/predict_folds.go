@@ -36,6 +36,9 @@ func (o *FoldPredictions) AddFlags(f *pflag.FlagSet) {
 // File returns the output file for the predictions, or "" if none was requested.
 func (o *FoldPredictions) File() string { return o.predict.out }
 
+// Outputs returns that file for outfile.Guard. Call Check first.
+func (o *FoldPredictions) Outputs() []outfile.Output { return o.predict.outputs() }
+
 // Check validates the flags for the out-of-fold predictions.
 func (o *FoldPredictions) Check() error {
 	if o.predict.out == "" {
@@ -68,8 +71,12 @@ func (o *FoldPredictions) CheckKept(ctx context.Context, j *prepare.Job) error {
 	return records.Each(ctx, func(*dataset.Record) error { return nil })
 }
 
-// Write applies each fold's model to that fold's test records, and writes all predictions as one table.
-func (o *FoldPredictions) Write(ctx context.Context, out io.Writer, v *crossval.CrossValidation, folds []*crossval.Fold, root string) error {
+// Save applies each fold's model to that fold's test records, and writes all predictions to the file as one table.
+func (o *FoldPredictions) Save(ctx context.Context, v *crossval.CrossValidation, folds []*crossval.Fold, root string) error {
+	return o.predict.replace(ctx, v.On.Log, func(w io.Writer) error { return o.write(ctx, w, v, folds, root) })
+}
+
+func (o *FoldPredictions) write(ctx context.Context, out io.Writer, v *crossval.CrossValidation, folds []*crossval.Fold, root string) error {
 	columns, warn := o.predict, v.On.Log
 	columns.keep = append([]string{foldColumn}, o.predict.keep...)
 	var w *predictionWriter

@@ -44,7 +44,11 @@ every machine and for any number of images.`,
 			if err := s.check(); err != nil {
 				return err
 			}
-			u.path, u.outputs = args[0], outfile.Named("--out", s.out)
+			kind := outfile.IDX
+			if s.columns > 0 {
+				kind = outfile.PNG
+			}
+			u.path, u.outputs = args[0], outfile.Named("--out", s.out, kind)
 			m, err := u.open(cmd.Context())
 			if err != nil {
 				return err

@@ -87,7 +87,7 @@ func (v *cvCommand) execute(ctx context.Context, stdout, stderr io.Writer) error
 	v.On.Remote, v.On.Log, v.On.Started = len(v.On.Session.Coordinators) > 0, stderr, runscmd.ServeWhileTraining(v.Runs, stderr)
 	spec, root, err := v.Read(ctx)
 	if err == nil {
-		err = outfile.Guard(ctx, outfile.Named("--out", v.predict.File()), outfile.Job(v.File.Path, spec, root), v.File.Folder(spec, root))
+		err = outfile.Guard(ctx, v.predict.Outputs(), outfile.Job(v.File.Path, spec, root), v.File.Folder(spec, root))
 	}
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (v *cvCommand) execute(ctx context.Context, stdout, stderr io.Writer) error
 	if err != nil || v.predict.File() == "" {
 		return err
 	}
-	if err := outfile.Replace(v.predict.File(), func(w io.Writer) error { return v.predict.Write(ctx, w, &v.CrossValidation, folds, root) }); err != nil {
+	if err := v.predict.Save(ctx, &v.CrossValidation, folds, root); err != nil {
 		return err
 	}
 	return display.Text(show, "predictions "+v.predict.File())

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/cli/cliflag"
 	"github.com/lockstep-ml/lockstep/internal/cli/datacmd"
 	"github.com/lockstep-ml/lockstep/internal/cli/jobview"
@@ -78,7 +77,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 			spec, request, err := on.ReadToTrain(cmd.Context(), &f)
 			if err == nil {
 				// Kind is set only now, so that an output which the job reads gets the more precise error about inputs.
-				outputs[0].Kind = filekind.Model
+				outputs[0].Kind = outfile.ModelFile
 				err = outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, spec, request.GetDataRoot()), f.Folder(spec, request.GetDataRoot()))
 			}
 			if err == nil {

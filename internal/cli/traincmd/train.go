@@ -84,7 +84,7 @@ are printed too, and are in retrieval: on the test data, or on --corpus.` + clif
 		Args: cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.File.Path, t.On.ChooseWorkers = args[0], !cmd.Flags().Changed("workers")
-			t.Others = []outfile.Output{{Flag: "--trace", Path: t.trace}, {Flag: "--epoch-file", Path: t.parent.epochFile}}
+			t.Others = []outfile.Output{{Flag: "--trace", Path: t.trace, Kind: outfile.Trace}, {Flag: "--epoch-file", Path: t.parent.epochFile}}
 			if err := t.useLaunch(cmd); err != nil {
 				return err
 			}

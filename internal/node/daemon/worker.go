@@ -80,7 +80,7 @@ type workerNode struct {
 
 // guardAudit returns an error if the --audit log would be appended to one of the command's input files.
 func (w *workerNode) guardAudit(cmd *cobra.Command) error {
-	return outfile.Guard(outfile.WithFlags(cmd.Context(), cmd.Flags()), outfile.Named("--audit", w.conf.Audit))
+	return outfile.Guard(outfile.WithFlags(cmd.Context(), cmd.Flags()), outfile.Named("--audit", w.conf.Audit, ""))
 }
 
 // run joins the cluster if necessary, and then runs the worker.

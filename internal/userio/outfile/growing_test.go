@@ -29,12 +29,12 @@ func TestGuardRecognizesAnInputThatIsBeingWritten(t *testing.T) {
 		return ""
 	}
 	for role, input := range map[string]Input{"the records": Files("the records", path), "standard input": Stdin(file)} {
-		err := Guard(t.Context(), Named("--out", path), grow, input)
+		err := Guard(t.Context(), Named("--out", path, ""), grow, input)
 		if err == nil || !strings.Contains(err.Error(), role) {
 			t.Errorf("%s: got %v, want a refusal", role, err)
 		}
 	}
-	if err := Guard(t.Context(), Named("--out", path), grow, Files("the records", other)); err != nil {
+	if err := Guard(t.Context(), Named("--out", path, ""), grow, Files("the records", other)); err != nil {
 		t.Errorf("a growing output that is not an input: %v", err)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
@@ -18,15 +17,17 @@ import (
 type Output struct {
 	Flag string // Flag is the command-line flag that sets the path. It is used in error messages.
 	Path string // Path is the file's path, or "" if the command will not write this output.
-	// Kind is the type of file that is written, such as filekind.Model. If it is set, the output must not replace a table
-	// or a job file of another type, because the user has then almost certainly mistaken the flag for an input.
-	Kind filekind.Class
+	// Kind is what the output contains. If it is set, the output replaces only an empty file or one of that kind. It is
+	// empty for a file that is appended to, and for one that an [Origin] protects.
+	Kind Kind
 	// Successor is true if the output is a model that is allowed to overwrite the model file from which it is derived.
 	Successor bool
 }
 
 // Named returns the list of outputs for a command that writes only one file.
-func Named(flag, path string) []Output { return []Output{{Flag: flag, Path: path}} }
+func Named(flag, path string, kind Kind) []Output {
+	return []Output{{Flag: flag, Path: path, Kind: kind}}
+}
 
 // An Input checks whether an existing output file is also one of the command's input files. If so, it returns the
 // file's role for the error message, such as "the job file". Otherwise it returns "".
@@ -63,7 +64,7 @@ func (e existing) is(other os.FileInfo) bool {
 }
 
 // Guard returns a usage error if an output would overwrite another output or one of the command's inputs, including
-// those registered by [WithFlags], or a file that Output.Kind protects. It also refuses a path that looks like a flag.
+// those registered by [WithFlags], or a file of another [Kind]. It also refuses a path that looks like a flag.
 // Every command that writes a file calls it before starting its work. Input files are listed only if an output already
 // exists. Devices and pipes are always accepted as outputs.
 func Guard(ctx context.Context, outputs []Output, inputs ...Input) error {
@@ -91,10 +92,10 @@ func Guard(ctx context.Context, outputs []Output, inputs ...Input) error {
 		if role := anyOf(anyOf(inputs...), ofFlags)(ctx, existing{local, info}); role != "" {
 			return usererr.Usage(fmt.Errorf("%s is an input (%s), which the output would replace; name another file with %s", o.Path, role, o.Flag))
 		}
-		const protected = filekind.Delimited | filekind.Records | filekind.Job
-		if o.Kind != 0 && filekind.Holds(o.Path, protected&^o.Kind) {
-			return usererr.Usage(fmt.Errorf("%s already exists and looks like a table or a job file, but %s names a file to write, "+
-				"which would replace it; choose a new name", o.Path, o.Flag))
+		// The cached copy of an object in S3 may be out of date, so it does not show what the object holds.
+		if o.Kind != "" && info.Size() > 0 && !remote.Is(o.Path) && !o.Kind.isAt(o.Path) {
+			return usererr.Usage(fmt.Errorf("%s already exists and is not %s, so lockstep does not replace it; "+
+				"name another file with %s, or remove this one first", o.Path, o.Kind, o.Flag))
 		}
 	}
 	return ctx.Err() // If ctx was cancelled, the check may have missed some inputs.

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -68,7 +67,7 @@ func TestGuardFollowsLinks(t *testing.T) {
 	names := []string{"d/t.csv", "soft", "hard", "linked/t.csv"}
 	for _, in := range names {
 		for _, out := range names {
-			if Guard(t.Context(), Named("--out", out), Files("data", in)) == nil {
+			if Guard(t.Context(), Named("--out", out, ""), Files("data", in)) == nil {
 				t.Errorf("%s may replace %s", out, in)
 			}
 		}
@@ -98,30 +97,11 @@ func TestGuardKnowsObjectsByTheirCopies(t *testing.T) {
 	}
 }
 
-func TestGuardRefusesSlipsInTheOutputsName(t *testing.T) {
-	inFolder(t, map[string]string{"test.csv": "x", "test.xlsx": "x", "old.onnx": "x", "old.json": "x", "job.yaml": "x", "test.csv.gz": "x"})
-	for _, c := range []struct {
-		out     Output
-		refused bool
-	}{
-		{Output{Path: "test.csv", Kind: filekind.Model}, true},
-		{Output{Path: "test.xlsx", Kind: filekind.Model, Successor: true}, true},
-		{Output{Path: "test.csv.gz", Kind: filekind.Model}, true},
-		{Output{Path: "--raw", Kind: filekind.Model}, true},
-		{Output{Path: "--json"}, true},
-		{Output{Path: "test.csv"}, false}, // Predictions may replace earlier predictions.
-		{Output{Path: "new.csv", Kind: filekind.Model}, false},
-		{Output{Path: "old.onnx", Kind: filekind.Model}, false},
-		{Output{Path: "old.json", Kind: filekind.Model}, true},
-		{Output{Path: "old.json", Kind: filekind.AnyJSON}, false},
-		{Output{Path: "job.yaml", Kind: filekind.Model}, true},
-		{Output{Path: "job.yaml", Kind: filekind.Job}, false},
-		{Output{Path: "test.csv", Kind: filekind.Job}, true},
-		{Output{Path: "./--raw", Kind: filekind.Model}, false},
-		{Output{Path: "-"}, false},
-	} {
-		if err := Guard(t.Context(), []Output{c.out}); (err != nil) != c.refused {
-			t.Errorf("%+v: error %v, want a refusal: %t", c.out, err, c.refused)
+func TestGuardRefusesAFlagAsTheOutputsName(t *testing.T) {
+	inFolder(t, nil)
+	for path, refused := range map[string]bool{"--raw": true, "./--raw": false, "-": false} {
+		if err := Guard(t.Context(), Named("--onnx", path, ONNX)); (err != nil) != refused {
+			t.Errorf("%s: error %v, want a refusal: %t", path, err, refused)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func TestGuardLeavesAPipeUnread(t *testing.T) {
 	fmt.Fprint(w, "a,b")
 	w.Close()
 	path := fmt.Sprint("/dev/fd/", r.Fd())
-	err = Guard(t.Context(), Named("--out", "out.png"), Records(dataset.Spec{}, path), Model(path), Stdin(r))
+	err = Guard(t.Context(), Named("--out", "out.png", ""), Records(dataset.Spec{}, path), Model(path), Stdin(r))
 	if left, _ := io.ReadAll(r); err != nil || string(left) != "a,b" {
 		t.Errorf("%q is left: %v", left, err)
 	}

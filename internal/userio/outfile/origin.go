@@ -19,7 +19,7 @@ import (
 )
 
 // Origin describes what an output file is made from. It protects existing files from outputs whose names the user did
-// not type.
+// not type, and from outputs whose content does not show their [Kind], such as plain text.
 //
 // A name that a command derives may already be in use. Both sales.2025.csv and sales.2026.csv are trained into
 // sales.safetensors, and the import of net.onnx writes net.yaml, which may be a hand-written job. Scripts rely on these
@@ -55,7 +55,7 @@ type record struct {
 // Write calls write, which must create or replace the file at path. If a file of another origin is there, Write moves
 // it aside first, and logs its new name. The old file is moved back if write fails or produces the same content.
 //
-// A nil Origin means that the user has typed the path, so any file may be replaced.
+// A nil Origin replaces any file. It suits a path that the user has typed, and whose kind [Guard] has checked.
 func (o *Origin) Write(ctx context.Context, path string, log io.Writer, write func() error) error {
 	if o == nil {
 		return write()
@@ -89,10 +89,10 @@ func (o *Origin) Replace(ctx context.Context, path string, log io.Writer, write 
 }
 
 // asidePath returns an unused name for the existing file at path. It returns "" if there is no such file, or if the
-// file has this origin.
+// file is empty or has this origin.
 func (o *Origin) asidePath(path string) string {
 	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() {
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return ""
 	}
 

@@ -1,7 +1,7 @@
 // Package outfile writes a command's output files, such as models, predictions and job files. Files are replaced
 // atomically, and models may also be written to S3. [Check] tests whether a path is writable before a long computation
-// starts. [Guard] rejects an output that would overwrite one of the command's inputs. [Origin] keeps an existing file
-// from being replaced by an output whose name the user did not type.
+// starts. [Guard] rejects an output that would overwrite one of the command's inputs, or a file of another [Kind].
+// [Origin] keeps an existing file from being replaced by an output whose name the user did not type.
 package outfile
 
 import (

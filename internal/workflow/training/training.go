@@ -13,7 +13,6 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/weights"
@@ -104,9 +103,10 @@ func (t *Training) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, erro
 // has been loaded, spec is nil and only the inputs known so far are checked.
 func (t *Training) guard(ctx context.Context, model string, spec *job.Spec, root string) error {
 	outputs := []outfile.Output{{Flag: cmp.Or(t.OutName, "--out"), Path: model, Successor: true}}
-	if spec != nil {
-		// Kind is set only now, so that an output which the job reads gets the more precise error about inputs.
-		outputs[0].Kind = filekind.Model
+	// Kind is set only now, so that an output which the job reads gets the more precise error about inputs. A default name
+	// needs none, because a file that has it is moved aside.
+	if spec != nil && model == t.Out && t.origin == nil {
+		outputs[0].Kind = outfile.ModelFile
 	}
 	tls := t.On.Session.Security
 	return outfile.Guard(ctx, append(outputs, t.Others...), outfile.Job(t.File.Path, spec, root), t.File.Folder(spec, root),

@@ -13,7 +13,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/search"
@@ -147,7 +146,10 @@ func (t *Tuning) inputs(root string) []outfile.Input {
 // an input. The best trial's job file may replace the original job file, unless the original has a search section,
 // which would be lost.
 func (t *Tuning) checkOutputs(ctx context.Context, inputs ...outfile.Input) error {
-	outputs := []outfile.Output{{Flag: "--out", Path: t.Out, Kind: filekind.Job | filekind.JSON}, {Flag: "--study", Path: t.StudyFile}}
+	outputs := []outfile.Output{{Flag: "--out", Path: t.Out, Kind: outfile.JobFile}, {Flag: "--study", Path: t.StudyFile, Kind: outfile.Study}}
+	if t.Origin != nil { // A file that has the default name is moved aside.
+		outputs[0].Kind = ""
+	}
 	others := outputs
 	if !search.HasSearch(t.job.Text) {
 		others = outputs[1:]
