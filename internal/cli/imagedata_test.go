@@ -80,7 +80,7 @@ func TestDim16BitImagesKeepTheirContrast(t *testing.T) {
 			}
 		}
 
-		for stated, want := range map[string]int{"": 11, "\nedition: 9": 9} { // 11 keeps workers of release 0.8 away
+		for stated, want := range map[string]int{"\nedition: 10": 11, "\nedition: 9": 9} { // 11 keeps workers of release 0.8 away
 			resolved := [3][]byte{[]byte(text + stated)}
 			for i := range 2 {
 				checked, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml", Content: resolved[i]})

@@ -237,8 +237,12 @@ func TestNewRulesForImagesReachOnlyNewJobs(t *testing.T) {
 		if fields != c.fields || classes != c.classes || !strings.Contains(fmt.Sprint(checked.Warnings), c.warning) {
 			t.Errorf("%s: got %q with the classes %q and %v", c.set, fields, classes, checked.Warnings)
 		}
-		if (checked.Spec.Edition == 12) != (c.fields != "") {
-			t.Errorf("%s: edition %d", c.set, checked.Spec.Edition)
+		implied, err := checked.Spec.With(job.Setting{Path: "edition"})
+		if err != nil {
+			t.Fatal(c.set, err)
+		}
+		if (implied.Edition == 12) != (c.fields != "") {
+			t.Errorf("%s: the fields imply edition %d", c.set, implied.Edition)
 		}
 
 		write(t, "resolved.yaml", resolved)

@@ -64,7 +64,7 @@ func TestNewModelsNameTheirReader(t *testing.T) {
 		"format: table, columns: {v: list}":                                   "",
 	} {
 		write(t, "job.yaml", "name: q\ndata: {train: t.csv, target: y, "+data+"}\n"+
-			"model: [flatten, dense]\nloss: mse\noptimizer: sgd\nepochs: 1\nglobal_batch: 4\nlanes: 1\n")
+			"model: [flatten, dense]\nloss: mse\noptimizer: sgd\nepochs: 1\nglobal_batch: 4\nlanes: 1\nedition: 9\n")
 		c, err := jobfile.Check(t.Context(), &jobfile.File{Path: "job.yaml"})
 		if err == nil {
 			err = outfile.Replace("q.safetensors", func(w io.Writer) error { return trained(t, c, 1).WriteSafetensors(w) })

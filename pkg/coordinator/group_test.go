@@ -291,6 +291,7 @@ func (g *group) connect(hello *pb.Hello) *worker {
 	}
 	hello.Address, hello.Edition = cmp.Or(hello.Address, "127.0.0.1:1"), buildinfo.Protocol
 	hello.Version = cmp.Or(hello.Version, buildinfo.Version())
+	hello.NewestEdition = cmp.Or(hello.NewestEdition, buildinfo.FeatureLevel)
 	ctx, cancel := context.WithCancel(g.ctx())
 	stream, first := g.hello(ctx, hello)
 	for first == nil { // its former process still counts as alive

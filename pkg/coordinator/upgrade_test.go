@@ -116,7 +116,7 @@ func TestNewerJobWaitsForNewerWorkers(t *testing.T) {
 		}
 		g.crash(g.leader())
 
-		g.connect(&pb.Hello{WorkerId: "old", Version: buildinfo.Previous})
+		g.connect(&pb.Hello{WorkerId: "old", Version: buildinfo.Previous, NewestEdition: 9})
 		g.eventually("reason", func() bool { return strings.Contains(g.get(g.leader(), id).Reason, "until upgraded: old") })
 		checkMembers(t, g.connect(&pb.Hello{WorkerId: "new", NewestEdition: 10}).assignment(), 1, "new")
 	})
@@ -125,7 +125,7 @@ func TestNewerJobWaitsForNewerWorkers(t *testing.T) {
 func TestOnlyTheLeadersReleaseEncodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, 1)
-		g.connect(&pb.Hello{WorkerId: "old", Version: buildinfo.Previous})
+		g.connect(&pb.Hello{WorkerId: "old", Version: buildinfo.Previous, NewestEdition: 9})
 		g.connect(&pb.Hello{WorkerId: "new"})
 
 		pool := g.nodes["c1"].c.checker.NewEncoders(g.ctx(), "")

@@ -361,7 +361,7 @@ func TestVerifyAcrossAKnownDifference(t *testing.T) {
 	t.Parallel()
 	dir := table(t)
 	for rules, undecided := range map[string]bool{"data.rules=3": true, "data.rules=4": false} {
-		_, file := train(t, lockstep.Job{Text: sides, Set: []string{rules, "precision=mixed"}, DataRoot: dir}, lockstep.Options{})
+		_, file := train(t, lockstep.Job{Text: sides, Set: []string{rules, "precision=mixed", "edition=9"}, DataRoot: dir}, lockstep.Options{})
 		changed, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -18,6 +18,7 @@ const (
 	OutlierChannels
 	UnreadPositions
 	Int8Taps
+	FlushedState
 
 	count
 )
@@ -93,6 +94,11 @@ func table() [count]row {
 			release: "0.12", until: 13, kept: true,
 			change:  "int8 convolutions quantize each pixel once, and include those of 3 x 3 and of 64 channels",
 			touches: func(j Job) bool { return (j.Mixed || j.QuantizedStart) && j.Kinds["conv2d"] },
+		},
+		FlushedState: {
+			release: "0.13", until: 14, kept: true,
+			change:  "the optimizer sets vanishingly small moments to zero",
+			touches: func(Job) bool { return true },
 		},
 	}
 }

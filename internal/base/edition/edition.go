@@ -12,6 +12,7 @@
 //	12       from 0.10 on: likewise, with fields that 0.9 lacks
 //	13       from 0.11 on: likewise, with fields that 0.10 lacks
 //	14       from 0.12 on
+//	15       from 0.13 on
 //
 // Since release 0.12, only a change of the arithmetic makes a new edition. A new job field raises the job's feature
 // level instead (see buildinfo.FeatureLevel), which is not hashed.
@@ -22,8 +23,7 @@
 //
 // To improve the numerics, set Newest to the feature level of the coming release, and mark the row as kept. Editions
 // may therefore skip numbers. The code keeps both behaviors, and chooses between them by calling Difference.In
-// with the job's edition. Only new jobs that the difference affects are given the new edition, so all other jobs keep
-// their model files.
+// with the job's edition. New jobs are given the new edition, and resolved jobs keep theirs.
 //
 // A wrong result is corrected in all editions. Its row is not marked as kept, and its until field is the newest
 // released edition. Users who verify or continue an affected job are then told about the change.
@@ -34,7 +34,7 @@ const (
 	// configured job that states no edition.
 	First = 9
 	// Newest is the newest numerics edition that this program supports.
-	Newest = 14
+	Newest = 15
 )
 
 // Numerics returns the oldest edition that computes the same results as the given edition. Editions 11 to 13 only

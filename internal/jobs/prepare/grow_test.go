@@ -67,7 +67,7 @@ func TestGrownModelStartsAsTheOldOneAndLearnsNewValues(t *testing.T) {
 		old, next := fmt.Sprint(stage-1, ".safetensors"), fmt.Sprint(stage, ".safetensors")
 		writeShops(t, root, "new.csv", stage)
 		resolved, j := submit(t, root, "name: next\ndata: {train: new.csv}\nmodel: "+old)
-		if !j.Spec.Start.Grow || j.Spec.Edition != 12 || warningsOf(resolved, "new to the start model") != nil {
+		if !j.Spec.Start.Grow || withoutEdition(t, j.Spec).Edition != 12 || warningsOf(resolved, "new to the start model") != nil {
 			t.Fatalf("the job has the warnings %v:\n%s", resolved.Warnings(), j.Spec.Canonical())
 		}
 

@@ -24,8 +24,12 @@ func TestColumnsOfLabels(t *testing.T) {
 	if b := j.Baselines(); len(b) != 1 || b[0].Answer != "a|b" || j.BaselineMetrics()["micro_f1"] != 10.0/14 {
 		t.Errorf("got the baselines %v, want a|b with 10/14", b)
 	}
-	if !j.Spec.TuneThresholds || j.Spec.FeatureLevel() != 14 {
-		t.Errorf("the job has the feature level %d:\n%s", j.Spec.FeatureLevel(), j.Spec.Canonical())
+	fields, err := j.Spec.With(job.Setting{Path: "edition"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !j.Spec.TuneThresholds || fields.FeatureLevel() != 14 {
+		t.Errorf("the job's fields have the feature level %d:\n%s", fields.FeatureLevel(), j.Spec.Canonical())
 	}
 
 	for _, separate := range [][]string{{"data.target=[a, b]", "data.columns.a=category"}, {"data.target=[a, gaps]", "data.columns={x: number}"}} {

@@ -73,7 +73,7 @@ func countShared(a, b []string) (n int) {
 // such job in these tests uses a setting that release 0.11 lacks.
 func wantDisjoint(t *testing.T, j *prepare.Job, column string) {
 	t.Helper()
-	if level := j.Spec.FeatureLevel(); level != 14 {
+	if level := levelOfFields(t, j.Spec); level != 14 {
 		t.Errorf("the job has the feature level %d, but older workers cannot split it", level)
 	}
 	values := valuesBySplit(t, j, column)

@@ -46,7 +46,7 @@ func TestChatsGetTheRulesAndTheLengthThatTheyNeed(t *testing.T) {
 		given := decode(t, text, strings.Fields(c.sets)...)
 		j := resolveScaled(t, root, given)
 		spec := j.Spec
-		if spec.Data.Rules() != c.rules || spec.Edition != c.edition || spec.Data.Tokenizers()[0].Length != c.length {
+		if spec.Data.Rules() != c.rules || impliedEdition(t, spec) != c.edition || spec.Data.Tokenizers()[0].Length != c.length {
 			t.Errorf("%s: want rules %d, edition %d and length %d, got\n%s", c.sets, c.rules, c.edition, c.length, spec.Canonical())
 		}
 

@@ -25,6 +25,8 @@ type improvement struct {
 // that affects it.
 func improvements() []improvement {
 	return []improvement{
+		// Even a short job gets this edition. Otherwise more epochs could change its edition, and it could not be continued.
+		{edition.FlushedState.Since(), func(*job.Spec) bool { return true }, func(*Fitted) bool { return true }},
 		{edition.Int8Taps.Since(), mayQuantizeConvolutions, (*Fitted).hasTaps},
 		{edition.OutlierChannels.Since(), isQuantized, (*Fitted).gainsFromEdition10},
 	}

@@ -5,28 +5,41 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/edition"
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-func TestOnlyJobsWithOutlierChannelsGetEdition10(t *testing.T) {
+// impliedEdition returns the edition that a job needs for its fields alone.
+func impliedEdition(t *testing.T, spec *job.Spec) int {
+	t.Helper()
+	without, err := spec.With(job.Setting{Path: "edition"})
+	noError(t, err)
+	return without.Edition
+}
+
+func TestANewJobGetsTheNewestEdition(t *testing.T) {
 	tier.From(t, tier.CI)
 	wide, narrow := llamaRoot(t, 384, false), llamaRoot(t, 32, false)
 	for _, c := range []struct {
 		name, root, text, sets string
 		want                   int
+		outliers               bool
 	}{
-		{"LoRA", wide, tunedLlama, "", 10},
-		{"full", wide, tunedLlama, "model.mode=full", 10},
-		{"int8", wide, tunedLlama, "precision=int8", 10},
-		{"opted out", wide, tunedLlama, "edition=9 precision=mixed", 9},
-		{"float32", wide, tunedLlama, "precision=float32", 9},
-		{"narrow", narrow, tunedLlama, "precision=mixed", 9},
-		{"from scratch", wide, ownGPT, "scale.machines=2", 9},
+		{"LoRA", wide, tunedLlama, "", edition.Newest, true},
+		{"full", wide, tunedLlama, "model.mode=full", edition.Newest, true},
+		{"int8", wide, tunedLlama, "precision=int8", edition.Newest, true},
+		{"opted out", wide, tunedLlama, "edition=9 precision=mixed", 9, false},
+		{"float32", wide, tunedLlama, "precision=float32", edition.Newest, false},
+		{"narrow", narrow, tunedLlama, "precision=mixed", edition.Newest, false},
+		{"from scratch", wide, ownGPT, "scale.machines=2", edition.Newest, false},
 	} {
 		j := resolveScaled(t, c.root, decode(t, c.text, strings.Fields(c.sets)...))
-		if is10 := c.want == 10; j.Spec.Edition != c.want || j.Spec.Has("edition") != is10 || j.Plan.HasOutlierChannels() != is10 {
+		if j.Spec.Edition != c.want || j.Spec.Net.FlushState != (c.want == edition.Newest) {
 			t.Errorf("%s: want edition %d, got\n%s", c.name, c.want, j.Spec.Canonical())
+		}
+		if j.Plan.HasOutlierChannels() != c.outliers {
+			t.Errorf("%s: the job has outlier channels: %t", c.name, !c.outliers)
 		}
 
 		for _, text := range [][]byte{j.Spec.Text(), j.Spec.File()} {

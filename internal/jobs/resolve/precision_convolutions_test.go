@@ -76,7 +76,7 @@ global_batch: 8
 			if got := cmp.Or[any](j.Spec.Value("precision"), "float32"); got != c.precision {
 				t.Errorf("the precision is %v, want %s", got, c.precision)
 			}
-			if j.Spec.Net.Int8Taps != c.taps {
+			if fraction, _ := j.Plan.TapFractions(); (fraction > 0) != c.taps {
 				t.Errorf("the job has edition %d; want convolutions by taps: %t", j.Spec.Edition, c.taps)
 			}
 

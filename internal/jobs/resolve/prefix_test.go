@@ -70,7 +70,7 @@ func TestAJobSharesItsPromptIfThatSavesTime(t *testing.T) {
 		if want && !strings.Contains(sets, "short.jsonl") && len(spec.Net.Prefix) <= 100 {
 			t.Errorf("%s: the prefix has only %d tokens, which is not the whole prompt", sets, len(spec.Net.Prefix))
 		}
-		if (spec.Edition == 13) != spec.Has("shared_prefix") {
+		if (impliedEdition(t, spec) == 13) != spec.Has("shared_prefix") {
 			t.Errorf("%s: edition %d for\n%s", sets, spec.Edition, spec.Canonical())
 		}
 		if note := j.PrefixNote(); strings.Contains(note, fmt.Sprintf("the same %d tokens", len(spec.Net.Prefix))) != want {
@@ -240,7 +240,7 @@ func TestAModelWithAPrefixNeedsThisRelease(t *testing.T) {
 	t.Parallel()
 	root := promptRoot(t)
 	for set, want := range map[string]bool{"shared_prefix=true": true, "shared_prefix=false": false} {
-		j := resolved(t, root, promptJob, set)
+		j := resolved(t, root, promptJob, set, "edition=10")
 		metadata, err := model.Metadata(j.Spec, j.Train.Manifest)
 		noError(t, err)
 		if reader := metadata[startmodel.MetaReader]; (reader == "0.11") != want {

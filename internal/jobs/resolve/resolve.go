@@ -63,7 +63,7 @@ func stages() (completing, pinning, reading, splitting, training []stage) {
 		{(*resolver).separateRows, defaults.Default, "the held-out rows must be new to the model"},
 		{(*resolver).holdOutUnseen, defaults.StartModel, "the held-out records must be new to the model"},
 	}
-	edition := stage{(*resolver).edition, defaults.Default, "its int8 products are faster or more accurate for this network"}
+	edition := stage{(*resolver).edition, defaults.Default, "the newest revision of the arithmetic that suits the job"}
 	training = []stage{
 		{(*resolver).draws, defaults.StartModel, "it has the same training records"},
 		{(*resolver).preshuffle, defaults.Default, "the training records exceed a shuffle window"},

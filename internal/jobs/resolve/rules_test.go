@@ -34,7 +34,7 @@ func TestOnlyJobsWhoseDataNeedThemGetRules6(t *testing.T) {
 		{"a named edition", auto, "edition=9", 5, 9},
 	} {
 		spec := resolveScaled(t, root, decode(t, c.text, strings.Fields(c.sets)...)).Spec
-		if spec.Data.Rules() != c.rules || spec.Edition != c.edition {
+		if spec.Data.Rules() != c.rules || impliedEdition(t, spec) != c.edition {
 			t.Errorf("%s: want rules %d and edition %d, got\n%s", c.name, c.rules, c.edition, spec.Canonical())
 		}
 

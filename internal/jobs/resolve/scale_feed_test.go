@@ -21,7 +21,7 @@ func TestPlansOfFedJobs(t *testing.T) {
 		s := resolveScaled(t, root, spec).Spec
 
 		factor := s.GlobalBatch / 50
-		if s.GlobalBatch%50 != 0 || (factor > 1) != joins || s.FeedSteps != (1001+factor-1)/factor || s.Edition != 11 {
+		if s.GlobalBatch%50 != 0 || (factor > 1) != joins || s.FeedSteps != (1001+factor-1)/factor || impliedEdition(t, s) != 11 {
 			t.Errorf("%s: epochs of %d batches of %d, in edition %d", adjust, s.FeedSteps, s.GlobalBatch, s.Edition)
 		}
 		if steps, _ := s.Length(s.FeedSteps); steps*factor < 100*1001 || joins && s.Scale.Planned < 2 {

@@ -292,3 +292,8 @@ short int8-taps 'version: "0.12"' "data: {$idx}" 'loss: cross_entropy' 'optimize
 # edition that its fields imply, which is not part of its hash.
 short resolved-field "data: {$numbers, target: c1, $held}" "$mlp" 'loss: mse' 'optimizer: adam'
 short resolved-implied-edition "data: {$numbers, target: c1, $held}" "$mlp" 'loss: mse' 'optimizer: adam' 'preshuffle: true'
+
+# Edition 15 flushes vanishing moments. With so low a beta1, those of a dead unit vanish within a few steps, and Lion's
+# update by their sign then differs.
+freeze flushed-moments "data: {$numbers, target: c1, $held}" 'model: [{dense: 16}, relu, {dense: 16}, relu, dense]' 'loss: mse' \
+	'optimizer: {lion: {lr: 0.1, beta1: 0.01, beta2: 0.01}}' 'global_batch: 4' 'lanes: 2' 'steps: 60'
