@@ -19,7 +19,7 @@ import (
 
 // exportGGUF writes a language model as a GGUF file, together with a Modelfile for Ollama.
 func exportGGUF(cmd *cobra.Command, u modelUse, path, matrices string) error {
-	if err := u.guard(cmd.Context()); err != nil {
+	if err := u.guard(cmd.Context(), u.outputs); err != nil {
 		return err
 	}
 	parts, err := u.streamedParts()

@@ -9,12 +9,12 @@ import (
 
 // guard returns an error if an output file would overwrite one of the command's inputs. It checks the inputs that are
 // known before the model is loaded.
-func (u *modelUse) guard(ctx context.Context) error {
+func (u *modelUse) guard(ctx context.Context, outputs []outfile.Output) error {
 	inputs := []outfile.Input{outfile.Files("--records", u.records), outfile.Model(u.path)}
 	if u.records == "-" {
 		inputs[0] = outfile.Stdin(u.input)
 	}
-	return outfile.Guard(ctx, u.outputs, append(inputs, outfile.Job(u.job.Path, nil, ""))...)
+	return outfile.Guard(ctx, outputs, append(inputs, outfile.Job(u.job.Path, nil, ""))...)
 }
 
 // guard returns an error if an output file would overwrite a data file of the job or one of the input records. This
@@ -46,7 +46,7 @@ func (o *opened) guard(ctx context.Context) error {
 // open loads the model, and returns an error if one of the command's outputs would overwrite an input. The caller must
 // close the model.
 func (u *modelUse) open(ctx context.Context) (*opened, error) {
-	if err := u.guard(ctx); err != nil {
+	if err := u.guard(ctx, outfile.WithoutKinds(u.outputs)); err != nil {
 		return nil, err
 	}
 	o, err := u.load(ctx)

@@ -69,15 +69,13 @@ func NewSubmit(r job.Reader) *cobra.Command {
 			}
 
 			cmd.SetContext(digest.With(cmd.Context(), r.Decoding.Cache))
-			outputs := []outfile.Output{{Flag: "--out", Path: model, Successor: true}}
-			if err := outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, nil, "")); err != nil {
+			outputs := []outfile.Output{{Flag: "--out", Path: model, Kind: outfile.ModelFile, Successor: true}}
+			if err := outfile.Guard(cmd.Context(), outfile.WithoutKinds(outputs), outfile.Job(f.Path, nil, "")); err != nil {
 				return err
 			}
 			typed := pathscope.RedactAll(f.Overrides)
 			spec, request, err := on.ReadToTrain(cmd.Context(), &f)
 			if err == nil {
-				// Kind is set only now, so that an output which the job reads gets the more precise error about inputs.
-				outputs[0].Kind = outfile.ModelFile
 				err = outfile.Guard(cmd.Context(), outputs, outfile.Job(f.Path, spec, request.GetDataRoot()), f.Folder(spec, request.GetDataRoot()))
 			}
 			if err == nil {

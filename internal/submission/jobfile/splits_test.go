@@ -175,7 +175,7 @@ func TestDataThatAreLeftOutAreGuarded(t *testing.T) {
 		}
 		for refused, names := range map[bool]string{true: c.leftOut, false: c.others} {
 			for name := range folderOf(names) {
-				if err := outfile.Guard(t.Context(), outfile.Named("--out", root+"/d/"+name), f.Folder(spec, root)); (err != nil) != refused {
+				if err := outfile.Guard(t.Context(), outfile.Named("--out", root+"/d/"+name, ""), f.Folder(spec, root)); (err != nil) != refused {
 					t.Errorf("%s: %v", name, err)
 				}
 			}

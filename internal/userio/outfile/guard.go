@@ -29,6 +29,16 @@ func Named(flag, path string, kind Kind) []Output {
 	return []Output{{Flag: flag, Path: path, Kind: kind}}
 }
 
+// WithoutKinds returns the outputs for an early call of [Guard], which does not know all inputs yet. Leaving the kinds to
+// the last call gives an output that is an input the more precise error.
+func WithoutKinds(outputs []Output) []Output {
+	outputs = slices.Clone(outputs)
+	for i := range outputs {
+		outputs[i].Kind = ""
+	}
+	return outputs
+}
+
 // An Input checks whether an existing output file is also one of the command's input files. If so, it returns the
 // file's role for the error message, such as "the job file". Otherwise it returns "".
 //

@@ -102,14 +102,16 @@ func (t *Training) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, erro
 // guard returns an error if the model file or another output would overwrite one of the job's inputs. Before the job
 // has been loaded, spec is nil and only the inputs known so far are checked.
 func (t *Training) guard(ctx context.Context, model string, spec *job.Spec, root string) error {
-	outputs := []outfile.Output{{Flag: cmp.Or(t.OutName, "--out"), Path: model, Successor: true}}
-	// Kind is set only now, so that an output which the job reads gets the more precise error about inputs. A default name
-	// needs none, because a file that has it is moved aside.
-	if spec != nil && model == t.Out && t.origin == nil {
+	outputs := append([]outfile.Output{{Flag: cmp.Or(t.OutName, "--out"), Path: model, Successor: true}}, t.Others...)
+	if model == t.Out && t.origin == nil { // A default name needs no kind, because a file that has it is moved aside.
 		outputs[0].Kind = outfile.ModelFile
 	}
+	if spec == nil {
+		outputs = outfile.WithoutKinds(outputs)
+	}
+
 	tls := t.On.Session.Security
-	return outfile.Guard(ctx, append(outputs, t.Others...), outfile.Job(t.File.Path, spec, root), t.File.Folder(spec, root),
+	return outfile.Guard(ctx, outputs, outfile.Job(t.File.Path, spec, root), t.File.Folder(spec, root),
 		outfile.Files("a certificate or its key", tls.CA, tls.Cert, tls.Key))
 }
 

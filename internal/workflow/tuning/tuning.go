@@ -154,7 +154,7 @@ func (t *Tuning) checkOutputs(ctx context.Context, inputs ...outfile.Input) erro
 	if !search.HasSearch(t.job.Text) {
 		others = outputs[1:]
 	}
-	if err := cmp.Or(outfile.Guard(ctx, outputs, inputs...), outfile.Guard(ctx, others, outfile.Job(t.job.File, nil, ""))); err != nil || t.Out == "" {
+	if err := cmp.Or(outfile.Guard(ctx, outfile.WithoutKinds(others), outfile.Job(t.job.File, nil, "")), outfile.Guard(ctx, outputs, inputs...)); err != nil || t.Out == "" {
 		return err
 	}
 	return outfile.Check(t.Out)

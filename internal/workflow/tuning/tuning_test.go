@@ -103,8 +103,8 @@ func TestLocalSearchGetsAValidationSet(t *testing.T) {
 	}{
 		{200, "", "validation", "data.validation={fraction: 0.1}"},
 		{50, "", "validation", "data.validation={fraction: 0.2} data.test=null"},
-		{200, `{"version": 1, "defaults": NEWEST, "validated": true, "trials": [{"done": true}]}`, "validation", "data.validation={fraction: 0.1}"},
-		{200, `{"version": 1, "defaults": NEWEST, "trials": [{"done": true}]}`, "test", ""},
+		{200, `{"version": 1, "defaults": NEWEST, "search": "", "validated": true, "trials": [{"done": true}]}`, "validation", "data.validation={fraction: 0.1}"},
+		{200, `{"version": 1, "defaults": NEWEST, "search": "", "trials": [{"done": true}]}`, "test", ""},
 	} {
 		for name, text := range map[string]string{"t.csv": "x,y\n" + numberedRows(c.rows), "study": strings.Replace(c.study, "NEWEST", fmt.Sprint(int(defaults.Newest)), 1), "job.yaml": text} {
 			if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
