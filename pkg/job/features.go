@@ -34,6 +34,7 @@ func features() []feature {
 		{14, func(s *Spec) bool { return s.Net.Int8OnlyInTraining }},
 		{14, func(s *Spec) bool { return s.Data.Rules() >= int(rules.CleanedChats) }},
 		{14, hasFamily("mobilenetv3_", "efficientnet_", "convnext_")},
+		{15, hasSplitField("new_values")},
 	}
 }
 

@@ -59,6 +59,8 @@ type Search struct {
 	Trials        []Trial // Trials lists all trials. The first is the baseline, which is the unmodified job.
 	Best          Trial
 	Job           Job // Job is the job of the best trial. Training it reproduces Best.Result.
+	// NewValues is the best trial's score on new values, as in [Result].
+	NewValues *NewValues
 }
 
 // Trial is one training run of a hyperparameter search.
@@ -85,7 +87,7 @@ func Tune(ctx context.Context, j Job, o Options) (*Search, error) {
 			}
 			return Trial{Set: trial.Settings, Result: float64(t.Objective.Signed(trial.Result)), Stopped: trial.Stopped}
 		}
-		s := &Search{Metric: r.Metric, Split: r.Split, Trials: []Trial{trialOf(r.Baseline)}, Best: trialOf(*r.Best),
+		s := &Search{Metric: r.Metric, Split: r.Split, Trials: []Trial{trialOf(r.Baseline)}, Best: trialOf(*r.Best), NewValues: r.NewValues,
 			Job: Job{File: j.File, Text: string(r.Text), DataRoot: j.DataRoot, Train: j.Train, Test: j.Test}}
 		for _, trial := range r.Trials {
 			s.Trials = append(s.Trials, trialOf(trial))

@@ -26,6 +26,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/cli"
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/workflow/training"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -43,10 +44,17 @@ type Result struct {
 	Loss    float64
 	Metrics map[string]float64
 	SHA256  string // SHA256 is the hash of the model file, in hex.
+	// NewValues is set if the values of a table's column repeat and explain much of the target, as a patient's ID may.
+	// Loss and Metrics then hold only for values that the model knows, and NewValues has the score for other values.
+	NewValues *NewValues
 	// RepeatedSteps counts the steps that had to be recomputed because a gradient overflowed the integer range in which
 	// gradients are summed.
 	RepeatedSteps int64
 }
+
+// NewValues is the score on new values of a column, which a second training has measured. If that was not possible, its
+// field Unmeasured gives the reason.
+type NewValues = jobjson.NewValues
 
 // Train trains a job and writes the model to modelFile, replacing that file atomically. It returns an error if
 // modelFile is one of the job's inputs, unless it is the model whose training the job continues.
@@ -111,5 +119,6 @@ func resultOf(r runner.Result) Result {
 	for name, value := range r.Metrics {
 		metrics[name] = float64(value)
 	}
-	return Result{Job: r.Job, Epochs: r.Epochs, Steps: r.Steps, Split: r.Split, Loss: float64(r.Loss), Metrics: metrics, SHA256: r.WeightsSHA256, RepeatedSteps: r.RepeatedSteps}
+	return Result{Job: r.Job, Epochs: r.Epochs, Steps: r.Steps, Split: r.Split, Loss: float64(r.Loss), Metrics: metrics, SHA256: r.WeightsSHA256, RepeatedSteps: r.RepeatedSteps,
+		NewValues: r.NewValues}
 }

@@ -279,7 +279,7 @@ With --json, each line is an object: {"job": …} after each change of the job,
 				if err != nil {
 					return err
 				}
-				return jobview.Conclude(j, cmd.OutOrStdout(), runner.ScoredAnswers(ctx, c, j))
+				return jobview.Conclude(j, cmd.OutOrStdout(), runner.ScoredAnswers(ctx, c, j), nil)
 			})
 		},
 	}

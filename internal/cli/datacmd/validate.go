@@ -77,6 +77,9 @@ func NewValidate(r job.Reader) *cobra.Command {
 			out := cmd.OutOrStdout()
 			ctx, end := display.ReadingOnTerminal(cmd.Context(), f.Warnings())
 			c, err := jobfile.Check(ctx, &f)
+			if err == nil && (asJSON || !resolved && !explain) {
+				c.NewValues = c.Job.NewValues(ctx)
+			}
 			if err == nil && gradients != "" {
 				err = writeGradients(ctx, f.Path, c.Job, gradients)
 			} else if err == nil && (asJSON || !resolved && !explain) {
@@ -172,6 +175,9 @@ type checkedView struct {
 	// Table holds the inferred column types if the job was derived from a table.
 	Table *profile.Table `json:"table,omitempty"`
 
+	// NewValues names the column whose new values train measures with a second training, if there is one.
+	NewValues *prepare.NewValues `json:"new_values,omitempty"`
+
 	Duration *estimate.Report `json:"duration,omitempty"`
 	// ClusterNotes describes how the job would run on the workers of a running cluster.
 	ClusterNotes []string `json:"cluster_notes,omitempty"`
@@ -249,7 +255,7 @@ func viewChecked(c *jobfile.Checked) checkedView {
 	}
 	return checkedView{
 		Name: c.Spec.Name, Records: c.Train.Records, TestRecords: count(c.Test), Validation: count(c.Valid), Input: c.Train.Input.Shape, Classes: c.Train.Fit.Classes, Layers: c.Plan.Table(), Parameters: c.Plan.Parameters(),
-		Inputs: c.Train.Input.Features, Outputs: outputViews(c), Resolved: resolved, Notes: defaults.Of(c.Spec).Notes, Table: c.Table, Duration: c.Duration, ClusterNotes: c.ClusterNotes,
+		Inputs: c.Train.Input.Features, Outputs: outputViews(c), Resolved: resolved, Notes: defaults.Of(c.Spec).Notes, Table: c.Table, NewValues: c.NewValues, Duration: c.Duration, ClusterNotes: c.ClusterNotes,
 		Trained: c.Plan.Trained(), Int8: c.Plan.Int8Weights(), Mixed: c.Plan.MixedWeights(), Features: c.Plan.Features(), Start: c.Start, Warnings: c.Warnings, StepsPerEpoch: c.Steps, Steps: steps, RefitSteps: c.Job.RefitSteps(steps), Epochs: epochs, GlobalBatch: c.Spec.GlobalBatch, Lanes: c.Spec.Lanes,
 	}
 }
@@ -293,7 +299,7 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	if err := errors.Join(printResolved(out, c.Spec), printWarnings(out, c.Warnings)); err != nil {
 		return err
 	}
-	for _, note := range slices.Concat(v.Notes, []string{maskedNote(c.Job.Data), c.Job.SplitNote(), c.Job.PrecisionNote(), c.Job.PrefixNote(), c.Job.ScaleNote(), c.Job.MemoryNote()}) {
+	for _, note := range slices.Concat(v.Notes, []string{maskedNote(c.Job.Data), c.Job.SplitNote(), newValuesNote(c.NewValues), c.Job.PrecisionNote(), c.Job.PrefixNote(), c.Job.ScaleNote(), c.Job.MemoryNote()}) {
 		if note != "" {
 			fmt.Fprintln(out, "\n"+note)
 		}
@@ -327,6 +333,18 @@ func (v checkedView) recordCounts() string {
 		return counts[0] + " records"
 	}
 	return strings.Join(counts[:last], ", ") + " and " + counts[last] + " records"
+}
+
+// newValuesNote announces the second training that measures new values. It returns "" if n is nil.
+func newValuesNote(n *prepare.NewValues) string {
+	if n == nil {
+		return ""
+	}
+	note := fmt.Sprintf("the values of %q repeat and explain much of the target, ", n.Column)
+	if n.Unmeasured != "" {
+		return note + "but there will be no score for new values, because " + n.Unmeasured
+	}
+	return note + "so train also measures new values, with a second training"
 }
 
 // maskedNote reports how many answers in the training chats are marked to be excluded from the loss. It returns "" if

@@ -92,7 +92,7 @@ func TestSummaryNamesEachSplit(t *testing.T) {
 		j.History[0].TestLoss = c.test
 		var out bytes.Buffer
 		want := "validation loss 0.2500\nvalidation roc_auc undefined\n" + c.more + "weights sha256:abc\n"
-		if err := Conclude(j, &out, nil); err != nil || out.String() != want {
+		if err := Conclude(j, &out, nil, nil); err != nil || out.String() != want {
 			t.Errorf("%q, %v; want %q", &out, err, want)
 		}
 		if got := runner.NewResult(j, 1, time.Second).Split; got != c.split {
@@ -127,7 +127,7 @@ func TestSummaryMentionsOnlyFrequentRepeats(t *testing.T) {
 	}{{1, 4, false}, {49, 1000, false}, {50, 1000, true}} {
 		j := &pb.Job{State: pb.JobState_JOB_STATE_SUCCEEDED, RepeatedSteps: c.repeats, Cursor: &pb.Cursor{Step: c.steps}}
 		var out bytes.Buffer
-		err := Conclude(j, &out, nil)
+		err := Conclude(j, &out, nil, nil)
 		if err != nil || bytes.Contains(out.Bytes(), []byte("repeated steps")) != c.want {
 			t.Errorf("%d repeats in %d steps: %q, %v", c.repeats, c.steps, &out, err)
 		}

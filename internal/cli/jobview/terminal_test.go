@@ -64,7 +64,7 @@ func TestResultIsShortOnlyInATerminal(t *testing.T) {
 	change := heldout.Change{Prompt: long + "Why?", Expected: "So.\n\nYes.", Start: long + "old", Model: long + "new"}
 	learned := &heldout.Result{Answers: &heldout.Answers{Answers: 4, Scores: []heldout.Score{{Name: "chrf"}}, Changed: slices.Repeat([]heldout.Change{change}, 4)}}
 
-	lines := conclusion(j, learned, nil, 80)
+	lines := conclusion(j, learned, nil, nil, 80)
 	text := strings.Join(lines, "\n")
 	if len(lines) > 9 || display.Widest(lines) > 80 || strings.Contains(text, `\`) {
 		t.Errorf("the result is long, wide or escaped:\n%s", text)
@@ -75,7 +75,7 @@ func TestResultIsShortOnlyInATerminal(t *testing.T) {
 		}
 	}
 
-	text = strings.Join(conclusion(j, learned, nil, 0), "\n")
+	text = strings.Join(conclusion(j, learned, nil, nil, 0), "\n")
 	if strings.Count(text, `"So.\n\nYes."`) != 4 || !strings.Contains(text, "\ntest perplexity 2.0000\n") {
 		t.Errorf("the result for a pipe is not complete:\n%s", text)
 	}
@@ -114,7 +114,7 @@ func TestSentencesBreakBetweenWordsOnlyInATerminal(t *testing.T) {
 		var out strings.Builder
 		p := &progress{out: &out, width: func() int { return width }, now: time.Now}
 		p.setbacks(&pb.Job{Warnings: []string{warning}})
-		return append(strings.Split(out.String(), "\n"), conclusion(&pb.Job{}, learned, nil, width)...)
+		return append(strings.Split(out.String(), "\n"), conclusion(&pb.Job{}, learned, nil, nil, width)...)
 	}
 
 	words := func(lines []string) []string { return strings.Fields(strings.Join(lines, " ")) }

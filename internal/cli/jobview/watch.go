@@ -62,16 +62,16 @@ func WatchJSON(ctx context.Context, c *client.Client, id string, out io.Writer) 
 //
 // The model file may store further results on the validation and test records, such as the scores of a language model's
 // answers. The caller passes them as a [model.HeldOut], or nil if they are not available.
-func Conclude(j *pb.Job, out io.Writer, learned *model.HeldOut, baselines ...*dataset.Baseline) error {
+func Conclude(j *pb.Job, out io.Writer, learned *model.HeldOut, newValues *jobjson.NewValues, baselines ...*dataset.Baseline) error {
 	if err := runner.ClusterOutcome(j); err != nil {
 		return err
 	}
-	return display.Lines(out, conclusion(j, learned, baselines, display.TerminalWidth(out)))
+	return display.Lines(out, conclusion(j, learned, newValues, baselines, display.TerminalWidth(out)))
 }
 
 // conclusion returns the lines of a job's final result. A width of 0 means that the output is not a terminal. A
 // terminal gets a compact form, with one line per split and only one example of an answer that training changed.
-func conclusion(j *pb.Job, learned *model.HeldOut, baselines []*dataset.Baseline, width int) (lines []string) {
+func conclusion(j *pb.Job, learned *model.HeldOut, newValues *jobjson.NewValues, baselines []*dataset.Baseline, width int) (lines []string) {
 	if n := j.GetRepeatedSteps(); n >= minRepeats && float64(n) >= minRepeatedFraction*float64(runner.FinishedSteps(j)) {
 		lines = append(lines, "repeated steps "+display.Thousands(n)+": gradients grew suddenly, which cost time; the learning rate may be too high")
 	}
@@ -88,7 +88,7 @@ func conclusion(j *pb.Job, learned *model.HeldOut, baselines []*dataset.Baseline
 	for _, b := range baselines {
 		lines = append(lines, b.String())
 	}
-	lines = append(lines, learnedLines(j, learned, width)...)
+	lines = slices.Concat(lines, learnedLines(j, learned, width), runner.NewValuesLines(newValues))
 	for _, text := range runner.Shortfalls(j, learned) {
 		lines = append(lines, "warning: "+text)
 	}

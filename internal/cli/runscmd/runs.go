@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/history/runlog"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
@@ -157,7 +158,7 @@ func runLines(r *runs.Run, from source, width int) []string {
 		rows = append(rows, []string{"search", t.Search + ", by " + t.Split + " " + t.Metric}, []string{"trial", trialText(t)})
 	}
 	rows = append(rows, []string{"model", describeModel(r)}, []string{"weights", r.Job.WeightsSHA256})
-	for _, text := range epochTexts(r.Result) {
+	for _, text := range append(epochTexts(r.Result), runner.NewValuesLines(r.NewValues)...) {
 		rows = append(rows, []string{"result", text})
 	}
 	// A cluster's run records the coordinator's machine, which did not train the job, and its folder is only temporary.
@@ -247,7 +248,7 @@ func resultRows(all []*runs.Run) (rows [][]string) {
 	for _, split := range runs.Splits() {
 		results, union := make([]jobjson.Metrics, len(all)), jobjson.Metrics{}
 		for i, r := range all {
-			results[i] = runs.ResultsOf(r.Result)[split]
+			results[i] = r.Results()[split]
 			maps.Copy(union, results[i])
 		}
 		for _, name := range lossFirst(union) {

@@ -19,7 +19,7 @@ import (
 // results and settings are printed on separate lines below the run. A width of 0 means no limit.
 func printRuns(out io.Writer, all []runs.Summary, width int, now time.Time) error {
 	const firstDetail = 5 // In a narrow terminal, the columns from this index on move to separate lines.
-	rows := [][]string{{"RUN", "STATE", "EPOCHS", "AGE", "TRIAL", "VALIDATION", "TEST", "TRAINING", "SETTINGS"}}
+	rows := [][]string{{"RUN", "STATE", "EPOCHS", "AGE", "TRIAL", "VALIDATION", "TEST", "NEW VALUES", "TRAINING", "SETTINGS"}}
 	for _, r := range all {
 		row := []string{r.ID, r.State, fmt.Sprintf("%d/%d", r.Epoch, r.Epochs), display.Ago(timestamppb.New(r.UpdatedAt), now), trialText(r.Trial)}
 		for _, split := range runs.Splits() {

@@ -30,12 +30,15 @@ classes, and keep groups together if the job splits by group. If it splits by
 time, each fold tests a later period and trains on all earlier rows.
 Preprocessing is fitted per fold.
 
+If the values of a column repeat and explain much of the target, each fold is
+trained again with folds of those values, which gives a score for new values.
+
 The jobs run on a temporary cluster on this machine or, with -c, on a running one.
 --out writes the out-of-fold predictions as predict does, with a column fold.
 
 With --json, progress goes to stderr, and stdout has one object: folds (each as
 from train --json, with fold, train_records, test_records and test, the job's
-data.test), loss, metrics and baselines (each with mean and std).`
+data.test), loss, metrics, baselines and new_values (each with mean and std).`
 
 // cvCommand holds the flags of `lockstep cv`, which runs a cross-validation.
 type cvCommand struct {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/workflow/crossval"
 )
@@ -55,6 +56,16 @@ func printFolds(s crossval.Summary, out io.Writer, asJSON bool) error {
 			answer += " of " + b.Target
 		}
 		lines = append(lines, fmt.Sprintf("to beat: always predicting %s has %s %s", answer, b.Metric, b.Spread))
+	}
+
+	unmeasured := slices.IndexFunc(s.Folds, func(f *crossval.Fold) bool { return f.NewValues != nil && f.NewValues.Unmeasured != "" })
+	if n := s.NewValues; n != nil {
+		lines = append(lines, fmt.Sprintf("on new values of %q, with its values divided into folds instead of the rows:", n.Column), "  loss "+n.Loss.String())
+		for _, name := range slices.Sorted(maps.Keys(n.Metrics)) {
+			lines = append(lines, fmt.Sprintf("  %s %s", name, n.Metrics[name]))
+		}
+	} else if unmeasured >= 0 {
+		lines = append(lines, runner.NewValuesLines(s.Folds[unmeasured].NewValues)...)
 	}
 	return display.Text(out, strings.Join(lines, "\n"))
 }

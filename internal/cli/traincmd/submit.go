@@ -110,6 +110,12 @@ func NewSubmit(r job.Reader) *cobra.Command {
 						return err
 					}
 				}
+				if (follow || model != "") && !asJSON {
+					newValues := on.MeasureNewValues(ctx, &jobfile.Job{Spec: spec, Root: request.GetDataRoot()})
+					for _, line := range runner.NewValuesLines(newValues) {
+						fmt.Fprintln(cmd.OutOrStdout(), display.OneLine(line))
+					}
+				}
 				if follow && model == "" && !asJSON && on.Launch == nil {
 					fmt.Fprintf(cmd.ErrOrStderr(), "the model is on the cluster; `lockstep download %s` writes it to a file\n", answer.GetJobId())
 				}
@@ -160,7 +166,7 @@ func submitted(ctx context.Context, cmd *cobra.Command, c *runner.Conn, r job.Re
 	if err != nil {
 		return err
 	}
-	return jobview.Conclude(j, out, runner.ScoredAnswers(ctx, c.Client, j))
+	return jobview.Conclude(j, out, runner.ScoredAnswers(ctx, c.Client, j), nil)
 }
 
 // printBaselines prints the metrics of trivial predictors, such as always predicting the mean, which the leader has

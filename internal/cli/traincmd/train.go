@@ -74,6 +74,10 @@ job, state, epochs, steps, repeated_steps, loss, metrics, records_per_second,
 weights_sha256, wall_seconds, workers. loss and metrics are those of the model
 on the test data or, if there is none, on the validation or the training data.
 
+If the values of a table's column repeat and explain much of the target, as a
+patient's id may, a second training measures the model on new values of that
+column. Both scores are printed, and the second one is in new_values.
+
 For text embeddings and rerankers, nDCG, MRR and recall before and after training
 are printed too, and are in retrieval: on the test data, or on --corpus.` + cliflag.AutoHelp,
 		Example: `  lockstep train customers.csv --target churn
@@ -251,7 +255,7 @@ func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scor
 	if t.asJSON {
 		return t.printJSON(stdout, r)
 	}
-	if err := errors.Join(r.Series.Print(stdout), r.Retrieval.Print(stdout), jobview.Conclude(r.Last, stdout, r.HeldOut, r.Baselines...)); err != nil {
+	if err := errors.Join(r.Series.Print(stdout), r.Retrieval.Print(stdout), jobview.Conclude(r.Last, stdout, r.HeldOut, r.NewValues, r.Baselines...)); err != nil {
 		return err
 	}
 	fmt.Fprintln(stdout, "model", t.Out)

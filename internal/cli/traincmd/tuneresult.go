@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/workflow/tuning"
@@ -95,6 +96,9 @@ func (t *tuneCommand) printSummary(out io.Writer, r *tuning.Result) error {
 		fmt.Fprintf(out, "best: the baseline  %s\nno trial beat the job file as it is\n", t.resultText(r.Best))
 	} else {
 		fmt.Fprintf(out, "best: %s  %s  (trial %d)\n%s\n", display.OneLine(strings.Join(r.Best.Settings, " ")), t.resultText(r.Best), r.Best.Number+1, t.line(r.Baseline))
+	}
+	for _, line := range runner.NewValuesLines(r.NewValues) {
+		fmt.Fprintln(out, display.OneLine(line))
 	}
 	if len(r.Importance) > 1 {
 		fmt.Fprintln(out)

@@ -20,7 +20,7 @@ func filesOf(a nn.Args) Files {
 	return Files{Path: a.Text("path"), Under: pathscope.ToSlash(a.Text("under")), Images: a.Text("images"), Labels: a.Text("labels"),
 		Skip: int64(a.Int("skip")), Take: int64(a.Int("take")), Fraction: a.Float("fraction"), Seed: a.Uint64("seed"), Stratify: a.Bool("stratify"), Group: a.Text("group"),
 		Last: int64(a.Int("last")), From: a.Text("from"), Time: a.Text("time"), Folds: a.Int("folds"), Fold: a.Int("fold"),
-		Column: a.Text("column"), Copies: a.Text("copies")}
+		Column: a.Text("column"), Copies: a.Text("copies"), NewValues: a.Text("new_values"), Sample: int64(a.Int("sample"))}
 }
 
 // checkFiles reports conflicting or missing settings in the train, test and validation sections of a job.
@@ -34,6 +34,12 @@ func checkFiles(s Spec, given nn.Args, bad core.Reporter) {
 	checkShared("copies", s.Test.Copies, s.Validation.Copies, bad)
 	if h := s.holdout(); h.Group != "" && h.Time != "" {
 		bad(strings.TrimPrefix(h.Field("time"), "data."), "the data can be split by group or by time, but not by both; remove one of them")
+	}
+	if h := s.holdout(); s.Test.NewValues != "" && (s.Test.Folds == 0 || h.Group+h.Time != "") {
+		bad("test.new_values", "this setting needs folds and fold, and cannot be combined with group or time; to test on new values only, use group instead")
+	}
+	if s.Test.Sample != 0 && s.Test.NewValues == "" {
+		bad("test.sample", "this setting only applies with new_values; to use fewer rows, set data.train.take instead")
 	}
 	for _, set := range []struct {
 		field string

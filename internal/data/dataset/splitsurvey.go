@@ -37,10 +37,12 @@ func FindSplitColumn(ctx context.Context, spec Spec, root string) SplitColumn {
 	return survey(ctx, spec, root, "split column", tables.FindSplitColumn)
 }
 
-// FindEntityColumn returns the column of the training table that looks like an id, has many small groups and determines
-// the target, such as the id of a patient. It returns "" if there is none.
-func FindEntityColumn(ctx context.Context, spec Spec, root string) string {
-	return survey(ctx, spec, root, "entity column", tables.FindEntityColumn)
+// Groups describes a column whose values repeat and explain much of the target, such as a patient's or a vendor's id.
+type Groups = tables.Groups
+
+// FindGroups returns the column of the training table whose groups explain the most of the target, if they explain much.
+func FindGroups(ctx context.Context, spec Spec, root string) Groups {
+	return survey(ctx, spec, root, "groups", tables.FindGroups)
 }
 
 // HasCopies reports whether the training table has more rows with equal inputs than chance explains.

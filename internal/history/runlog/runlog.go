@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -162,6 +163,18 @@ func (f Folder) Explain(id string, failure error) {
 	}
 	// Ignore the error: the run may have been removed because it never got a job, and the user sees the failure anyway.
 	_ = s.Explain(id, cause, strings.ReplaceAll(advice, "\n  ", "\n"))
+}
+
+// SetNewValues adds the score on new values to the run with the given id, which must have ended. It does nothing if n is
+// nil or the id is empty.
+func (f Folder) SetNewValues(id string, n *jobjson.NewValues, warn io.Writer) {
+	s, ok, _ := f.Store() // If there is no store, Keep has warned already.
+	if !ok || id == "" || n == nil {
+		return
+	}
+	if err := s.SetNewValues(id, n); err != nil {
+		fmt.Fprintf(warn, "lockstep: warning: could not record the score on new values in run %s: %v\n", id, err)
+	}
 }
 
 // End finishes the run. It records the job's final state, its event log and the path of its model.

@@ -44,7 +44,7 @@ func wantStable(t *testing.T, j *prepare.Job) {
 	}
 }
 
-// The first job gets its rule for related rows by default, so the job file does not state it.
+// The job file does not state the first job's rule for related rows. Release 0.12 chose groups by default too.
 func TestJobFileContinuesItsOwnModel(t *testing.T) {
 	const ownSplit = "data.test={fraction: 0.25}"
 	for header, rows := range map[string][]string{
@@ -52,7 +52,11 @@ func TestJobFileContinuesItsOwnModel(t *testing.T) {
 		"id,dose,a,b,y": visitsOf(1),
 	} {
 		root := t.TempDir()
-		first, err := resolveTable(t, root, automaticTable, header, rows, ownSplit)
+		overrides := []string{ownSplit}
+		if strings.HasPrefix(header, "id,") {
+			overrides = append(overrides, "data.test.group=id")
+		}
+		first, err := resolveTable(t, root, automaticTable, header, rows, overrides...)
 		noError(t, err)
 		wantStable(t, first)
 		trainTo(t, first, 1, "first.safetensors")
@@ -109,7 +113,7 @@ func TestContinuedModelKeepsReadingItsID(t *testing.T) {
 	noError(t, err)
 	trainTo(t, first, 1, "first.safetensors")
 
-	second, err := resolveTable(t, root, continuedTable, "id,dose,a,b,y", visitsOf(2))
+	second, err := resolveTable(t, root, continuedTable, "id,dose,a,b,y", visitsOf(2), "data.test={fraction: 0.2, group: id}")
 	noError(t, err)
 	if group := second.Spec.Data.Test.Group; group != "id" {
 		t.Errorf("the job groups its rows by %q", group)

@@ -122,35 +122,6 @@ func TestCopiesStayInOneSplit(t *testing.T) {
 	}
 }
 
-func TestRowsOfAnEntityStayInOneSplit(t *testing.T) {
-	patients := measurements(1, 100)
-	visits := generate(500, func(i int, random *rand.Rand) string {
-		return fmt.Sprintf("%d,%.3f,%s", 1000+i%100, random.Float64(), patients[i%100])
-	})
-	for _, c := range []struct {
-		column    string
-		overrides []string
-	}{
-		{"id", nil},
-		{"Patient", nil},
-		{"MRN", nil},
-		{"nr", nil},
-		{"id", []string{"data.columns.id=ignore"}},
-		{"id", []string{"data.test={folds: 5, fold: 2, stratify: true}"}},
-	} {
-		j, err := resolveTable(t, t.TempDir(), automaticTable, c.column+",dose,a,b,y", visits, c.overrides...)
-		noError(t, err)
-		wantDisjoint(t, j, c.column)
-		wantStratified(t, j)
-		if note := j.SplitNote(); !strings.Contains(note, fmt.Sprintf("%q", c.column)) {
-			t.Errorf("%v: the note %q does not name the column", c, note)
-		}
-		if got := j.Spec.Value("data.columns." + c.column); got != "ignore" {
-			t.Errorf("%v: the id has the type %v", c, got)
-		}
-	}
-}
-
 // These tables keep the random split, in which repeated rows are drawn separately.
 func TestOrdinaryTablesKeepTheRandomSplit(t *testing.T) {
 	for _, c := range []struct {

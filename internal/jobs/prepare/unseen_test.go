@@ -154,7 +154,7 @@ func TestChangedTableIsTestedOnUnseenGroups(t *testing.T) {
 	const header = "id,dose,a,b,y"
 	for _, split := range []string{"data.test={fraction: 0.2, stratify: true}", "data.test={fraction: 0.2, group: id}"} {
 		root := t.TempDir()
-		first, err := resolveTable(t, root, automaticTable, header, visitsOf(1), split)
+		first, err := resolveTable(t, root, automaticTable, header, visitsOf(1), split, "data.test.group=id")
 		noError(t, err)
 		trainTo(t, first, 1, "first.safetensors")
 

@@ -74,7 +74,6 @@ func (r *resolver) separateRows(ctx context.Context) (*job.Spec, error) {
 		if isFirstAppend && copiesOpen && d.RandomSplit() != "" && dataset.HasCopies(ctx, data, r.root) {
 			d.Set(split+".copies", dataset.CopiesAppended)
 		}
-	case d.GroupEntities(ctx, data, r.root) != "":
 	case copiesOpen && dataset.HasCopies(ctx, data, r.root):
 		d.Replace(split+".copies", dataset.CopiesTogether)
 		d.Because(split+".copies", "the table repeats more rows than chance explains")

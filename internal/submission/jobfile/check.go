@@ -29,9 +29,10 @@ type Checked struct {
 	Steps        int             // steps per epoch
 	Warnings     []dataset.Warning
 	Automatic    bool
-	Table        *profile.Table   // Table is the column profile of a job that was derived automatically from a table. It may be nil.
-	Duration     *estimate.Report // Duration is the predicted training time. It may be nil.
-	ClusterNotes []string         // ClusterNotes are remarks on how the job would fit a running cluster.
+	Table        *profile.Table     // Table is the column profile of a job that was derived automatically from a table. It may be nil.
+	NewValues    *prepare.NewValues // NewValues is the plan for a score on new values. It may be nil.
+	Duration     *estimate.Report   // Duration is the predicted training time. It may be nil.
+	ClusterNotes []string           // ClusterNotes are remarks on how the job would fit a running cluster.
 }
 
 // Check loads a job, reads its data, and plans the network for the data's shapes. A coordinator does the same when the

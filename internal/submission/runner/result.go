@@ -42,6 +42,8 @@ type Result struct {
 	// RefitSteps is how many of the Steps were spent retraining the model on all records, including the held-out ones.
 	// All reported metrics were measured before that refit.
 	RefitSteps int64 `json:"refit_steps,omitempty"`
+	// NewValues is the score on new values of a column whose groups explain the target. It is nil without such a column.
+	NewValues *jobjson.NewValues `json:"new_values,omitempty"`
 	// HeldOut holds what was derived from the held-out data: the calibration, the decision threshold or the scores of
 	// generated answers.
 	HeldOut *model.HeldOut `json:"held_out,omitempty"`

@@ -51,23 +51,8 @@ func (d *Draft) ObeyColumn(c dataset.SplitColumn, isOpen func(path string) bool)
 	return marked
 }
 
-// GroupEntities makes a random split keep the rows of each entity together, if the table has an id column that
-// determines the target. It returns the name of that column, or "". data must have the table's column types.
-func (d *Draft) GroupEntities(ctx context.Context, data dataset.Spec, root string) string {
-	split := d.RandomSplit()
-	if split == "" || d.Has("data.test.group") || d.Has("data.validation.group") {
-		return ""
-	}
-	column := dataset.FindEntityColumn(ctx, data, root)
-	if column != "" {
-		d.Replace(split+".group", column)
-		d.Because(split+".group", "this id determines the target, so a random split would test the model on ids that it knows")
-	}
-	return column
-}
-
 // SplitTable chooses the splits of a table whose rows must not simply be drawn at random, because it has a split column
-// or an id column that determines the target. The model does not read such a column, unless the job gives it a type.
+// or the job continues a model. The model does not read a split column, unless the job gives it a type.
 func (a *AutoJob) SplitTable(ctx context.Context, targets []profile.Column) error {
 	if !a.MayRefineSplits() {
 		return nil
@@ -87,18 +72,10 @@ func (a *AutoJob) SplitTable(ctx context.Context, targets []profile.Column) erro
 		}
 	}
 
-	// A continued job must first try to split the table as its start model did. Its groups are chosen later.
 	if a.Start.Weights != "" {
 		return a.inheritSplits(records)
 	}
-	if dataset.FindEntityColumn(ctx, data, a.Root) == "" {
-		return nil
-	}
-	a.SetSplits(records, len(targets) == 1 && targets[0].Type == profile.Category)
-	if _, err := a.Apply(); err != nil {
-		return err
-	}
-	return a.applyAndIgnore(a.GroupEntities(ctx, data, a.Root), "identifier: its rows stay in one split")
+	return nil
 }
 
 // applyAndIgnore applies the pending changes. If the job then ignores the named column because it splits by it, the

@@ -23,6 +23,8 @@ type Run struct {
 	Job jobjson.Job `json:"job"`
 	// Result holds the metrics of the epoch that produced the model. It is nil until the first epoch has ended.
 	Result *jobjson.Epoch `json:"result,omitempty"`
+	// NewValues is the score on new values of a column whose groups explain the target. It is nil without such a column.
+	NewValues *jobjson.NewValues `json:"new_values,omitempty"`
 	// SecondsLeft estimates how long the job will still train. It is 0 if the job is not running, or its speed is unknown.
 	SecondsLeft jobjson.Number `json:"seconds_left,omitempty"`
 	// File is the path of the job file as the user gave it. Settings lists the --set overrides.
@@ -124,6 +126,20 @@ func Since(history []*pb.EpochResult, n int) []*pb.EpochResult {
 		}
 	}
 	return later
+}
+
+// SetNewValues adds the score on new values to a run that has ended.
+func (s Store) SetNewValues(id string, n *jobjson.NewValues) error {
+	r, err := s.read(id)
+	if err != nil {
+		return err
+	}
+	r.NewValues, r.UpdatedAt = n, time.Now().UTC()
+	text, err := encode(r)
+	if err != nil {
+		return err
+	}
+	return replace(s.file(id, runFile), text)
 }
 
 // take copies the job's state and result, as reported by the cluster, into the run.

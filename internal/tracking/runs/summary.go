@@ -58,7 +58,20 @@ type Summary struct {
 type Results map[string]jobjson.Metrics
 
 // Splits returns the names of the splits, in the order in which tables show them.
-func Splits() []string { return []string{"validation", "test", "training"} }
+func Splits() []string { return []string{"validation", "test", NewValuesSplit, "training"} }
+
+// NewValuesSplit is the key of [Run.NewValues] in Results.
+const NewValuesSplit = "new_values"
+
+// Results returns the loss and the metrics of the run's model by split, including its score on new values.
+func (r *Run) Results() Results {
+	results := ResultsOf(r.Result)
+	if n := r.NewValues; results != nil && n != nil && n.Unmeasured == "" {
+		results[NewValuesSplit] = jobjson.Metrics{"loss": n.Loss}
+		maps.Copy(results[NewValuesSplit], n.Metrics)
+	}
+	return results
+}
 
 // ResultsOf returns the loss and metrics of an epoch by split. It returns nil for a nil epoch.
 func ResultsOf(e *jobjson.Epoch) Results {
@@ -89,7 +102,7 @@ func ResultsOf(e *jobjson.Epoch) Results {
 func (r *Run) Summary() Summary {
 	j := &r.Job
 	s := Summary{ID: r.ID, Name: j.Name, Owner: j.Owner, State: j.State, Reason: j.Reason, Epoch: j.Epoch, Epochs: j.Epochs, Step: j.Step, StepsPerEpoch: j.StepsPerEpoch,
-		SubmittedAt: j.SubmittedAt, StartedAt: j.StartedAt, EndedAt: j.EndedAt, UpdatedAt: r.UpdatedAt, Trial: r.Trial, Results: ResultsOf(r.Result)}
+		SubmittedAt: j.SubmittedAt, StartedAt: j.StartedAt, EndedAt: j.EndedAt, UpdatedAt: r.UpdatedAt, Trial: r.Trial, Results: r.Results()}
 	if j.EndedAt == nil {
 		s.SecondsLeft = r.SecondsLeft
 		s.StepFraction, s.WaitsForClient = float64(j.StepFraction), j.WaitsForClient

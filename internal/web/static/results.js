@@ -1,7 +1,7 @@
 // The results of runs. Each belongs to a split, and is never shown without its name.
 import { number, words } from './dom.js';
 
-const splits = ['validation', 'test', 'training'];
+const splits = ['validation', 'test', 'new_values', 'training'];
 
 // metricText formats a result: null is a metric that is undefined, undefined one that a run lacks.
 export const metricText = (v) => (v === null ? 'undefined' : number(v));
@@ -19,7 +19,7 @@ export function measures(runs) {
     const metrics = new Set();
     for (const r of runs) for (const metric in r.results?.[split]) metrics.add(metric);
     return [...metrics].sort((a, b) => (a === 'loss') - (b === 'loss') || (a < b ? -1 : 1))
-      .map((metric) => ({ split, metric, name: `${split}.${metric}`, title: `${split} ${words(metric)}`, value: (r) => r.results?.[split]?.[metric] }));
+      .map((metric) => ({ split, metric, name: `${split}.${metric}`, title: `${words(split)} ${words(metric)}`, value: (r) => r.results?.[split]?.[metric] }));
   });
 }
 

@@ -105,6 +105,7 @@ function heading({ summary: s, run, steps, train_command: command }) {
     h('dl', { className: 'results' }, ...measures([s]).map((m) => h('div', {}, h('dt', {}, m.title), h('dd', {}, resultText(s, m.value(s))))),
       s.trial && h('div', {}, h('dt', {}, 'trial'), h('dd', {}, trialText(s.trial))),
       h('div', {}, h('dt', {}, 'time'), h('dd', {}, duration(took(s)))), h('div', {}, h('dt', {}, 'submitted'), h('dd', {}, age(s.submitted_at)))),
+    newValuesLine(run),
     keptLine(run, s),
     startLine(run),
     command && h('div', { className: 'command' }, 'This is the best trial. A search keeps no models, but this command trains it again:', h('pre', {}, command)),
@@ -116,6 +117,13 @@ function stopLine(s, step, advice) {
   const epoch = Math.min(Math.ceil(step / s.steps_per_epoch), s.epochs);
   const far = step ? `The curves end at step ${count(step)}, in epoch ${count(epoch)} of ${count(s.epochs)}.` : 'No step was recorded.';
   return h('div', { className: 'stop' }, far, advice && h('pre', {}, advice));
+}
+
+// newValuesLine explains the second score of a table whose rows belong together.
+function newValuesLine({ new_values: n }) {
+  if (!n) return null;
+  const second = n.unmeasured ? `There is no score for new values, because ${n.unmeasured}.` : 'The results for new values come from a second training that left some out.';
+  return h('p', { className: 'dim new-values' }, `The values of “${n.column}” repeat and explain much of the target, so the validation and test results hold only for values that the model knows. ${second}`);
 }
 
 // keptLine explains the results if they are not those at the end of the curves.

@@ -205,8 +205,14 @@ func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, ro
 	baselines := f.Baselines
 	f.Result = runner.NewResult(j, v.On.Local.Workers, time.Since(began))
 	f.Baselines = baselines
-	if err := runner.Outcome(j); err != nil || v.Models == "" {
+	if err := runner.Outcome(j); err != nil {
 		return err
+	}
+
+	f.NewValues = v.On.MeasureNewValues(ctx, f.given)
+	v.Runs.SetNewValues(runLog.ID(), f.NewValues, v.On.Log)
+	if ctx.Err() != nil || v.Models == "" {
+		return ctx.Err()
 	}
 	return outfile.Download(ctx, outfile.From(c.Client, v.File.Reader.Decoding.Cache, false), id, f.File(v.Models, ".safetensors"))
 }

@@ -73,6 +73,26 @@ type Summary struct {
 	Loss      Spread            `json:"loss"`
 	Metrics   map[string]Spread `json:"metrics"`
 	Baselines []baselineSpread  `json:"baselines,omitempty"`
+	// NewValues is nil unless every fold has a score on new values.
+	NewValues *newValuesSpread `json:"new_values,omitempty"`
+}
+
+// newValuesSpread is the mean and standard deviation of the folds' scores on new values ([jobjson.NewValues]).
+type newValuesSpread struct {
+	Column  string            `json:"column"`
+	Loss    Spread            `json:"loss"`
+	Metrics map[string]Spread `json:"metrics"`
+}
+
+func summarizeNewValues(folds []*Fold) *newValuesSpread {
+	if slices.ContainsFunc(folds, func(f *Fold) bool { return f.NewValues == nil || f.NewValues.Unmeasured != "" }) {
+		return nil
+	}
+	s := &newValuesSpread{folds[0].NewValues.Column, spreadOf(folds, func(f *Fold) float64 { return float64(f.NewValues.Loss) }), map[string]Spread{}}
+	for name := range folds[0].NewValues.Metrics {
+		s.Metrics[name] = spreadOf(folds, func(f *Fold) float64 { return float64(f.NewValues.Metrics[name]) })
+	}
+	return s
 }
 
 // baselineSpread is the mean and standard deviation of a baseline's score ([dataset.Baseline]) over the folds.
@@ -84,6 +104,7 @@ type baselineSpread struct {
 
 func summarize(folds []*Fold) Summary {
 	s := Summary{Folds: folds, Loss: spreadOf(folds, func(f *Fold) float64 { return float64(f.Loss) }), Metrics: map[string]Spread{}}
+	s.NewValues = summarizeNewValues(folds)
 	for name := range folds[0].Metrics {
 		s.Metrics[name] = spreadOf(folds, func(f *Fold) float64 { return float64(f.Metrics[name]) })
 	}

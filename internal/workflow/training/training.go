@@ -22,6 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/submission/feed"
 	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/outfile"
@@ -76,6 +77,8 @@ type Training struct {
 
 	began time.Time
 	runID string // runID is the training's entry in the run history. It is empty until that entry exists.
+	// newValues is the job's second score. It is nil until that has been measured, and for most jobs.
+	newValues *jobjson.NewValues
 	// origin describes what a model file with the default name is made from. It is nil if the user has set Out.
 	origin *outfile.Origin
 }
@@ -163,10 +166,11 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		// so the garbage collector would not run by itself.
 		debug.FreeOSMemory()
 	}
+	unresumed := t.On
 	t.On.Local = t.Resume.configure(t.On.Local)
 	// The coordinator needs no copy of the frozen weights, because the model is downloaded right after training.
 	t.On.Local.BaseInPlace = true
-	j, rescued, err := t.train(ctx, given, request)
+	j, rescued, err := t.train(ctx, given, request, unresumed)
 	succeeded := err == nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED
 	if succeeded && t.WithoutBase {
 		outfile.NoteBase(t.Out, t.On.Log)
@@ -208,6 +212,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 func (t *Training) result(j *pb.Job) *Result {
 	r := &Result{runner.NewResult(j, t.On.Local.Workers, time.Since(t.began)), j}
 	r.ContinuedFrom, r.Replaced = t.Resume.from, j.GetReplaced()
+	r.NewValues = t.newValues
 	return r
 }
 
@@ -227,7 +232,9 @@ func (t *Training) checkOut(ctx context.Context, spec *job.Spec, root string, re
 
 // train runs the job, records it in the run history, and writes the model if the job succeeds. If the model was trained
 // but could not be written, the second result is a hint that tells the user where it can still be found.
-func (t *Training) train(ctx context.Context, given *jobfile.Job, request *pb.SubmitRequest) (j *pb.Job, kept string, err error) {
+//
+// A second training that measures new values runs on the target unresumed, which leaves the checkpoints alone.
+func (t *Training) train(ctx context.Context, given *jobfile.Job, request *pb.SubmitRequest, unresumed runner.Target) (j *pb.Job, kept string, err error) {
 	spec, root := given.Spec, given.Root
 	err = t.On.With(ctx, func(running context.Context, c *runner.Conn) error {
 		runLog := t.record(spec.Name)
@@ -261,6 +268,9 @@ func (t *Training) train(ctx context.Context, given *jobfile.Job, request *pb.Su
 		if err != nil {
 			return err
 		}
+
+		t.newValues = unresumed.MeasureNewValues(running, given)
+		t.Runs.SetNewValues(t.runID, t.newValues, t.On.Log)
 		return t.deliver(ctx, running, c, j)
 	})
 	return j, kept, err

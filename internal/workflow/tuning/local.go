@@ -80,6 +80,9 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 		}
 		t.label(trial, label)
 	}
+	if result != nil {
+		t.Runs.SetNewValues(best.Run, result.NewValues, t.On.Log)
+	}
 	return result, err
 }
 

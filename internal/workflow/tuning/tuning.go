@@ -214,7 +214,8 @@ type Result struct {
 	Split      string              `json:"split"`
 	Best       *search.Trial       `json:"best"`
 	Result     jobjson.Number      `json:"result"`
-	Job        string              `json:"job,omitempty"` // path of the best job file, if one was written
+	NewValues  *jobjson.NewValues  `json:"new_values,omitempty"` // the best trial's score on new values, if it needs one
+	Job        string              `json:"job,omitempty"`        // path of the best job file, if one was written
 	Importance []search.Importance `json:"importance"`
 	Baseline   search.Trial        `json:"baseline"`
 	Trials     []search.Trial      `json:"trials"`
@@ -234,11 +235,19 @@ func (t *Tuning) conclude(ctx context.Context, report *search.Report, best *sear
 	}
 	r := &Result{Search: id, Metric: t.Objective.Metric, Split: t.Objective.Split, Best: best, Result: t.Objective.Signed(best.Result), Job: t.Out,
 		Importance: t.Plan.Importances(report.Trials, t.Plan.Seed), Baseline: report.Baseline, Trials: report.Trials, Text: spec.File()}
-	if t.Out == "" {
-		return r, nil
+	if t.Out != "" {
+		err = t.Origin.Replace(ctx, t.Out, t.On.Log, func(w io.Writer) error {
+			_, err := w.Write(r.Text)
+			return err
+		})
 	}
-	return r, t.Origin.Replace(ctx, t.Out, t.On.Log, func(w io.Writer) error {
-		_, err := w.Write(r.Text)
-		return err
-	})
+
+	// A command that has only attached to the search does not know where the data are. The trials of a learning-rate
+	// search are too short for a score that means anything.
+	if err == nil && t.given != nil && !t.Rate {
+		if winner, err := t.job.Trial(best.Settings); err == nil {
+			r.NewValues = t.On.MeasureNewValues(ctx, &jobfile.Job{Spec: winner, Root: t.given.Root})
+		}
+	}
+	return r, err
 }

@@ -49,7 +49,7 @@ class Model:
     def _open(self, path: str, snapshot: Snapshot | None) -> None:
         self._path, self._snapshot = path, snapshot  # a pretrained model has no snapshot
         self.metrics: dict[str, float] = {}
-        """From lockstep.train: the results, such as test_accuracy, as in Status.metrics."""
+        """From lockstep.train: the results, such as test_accuracy, as in Status.metrics. A score on new values has names such as new_values_accuracy."""
         self.weights_sha256 = ""
         """From lockstep.train: the hash that the command prints, which is that of the file."""
         self.notes = ""

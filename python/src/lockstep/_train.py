@@ -153,6 +153,9 @@ def train_with(
             model = Model(out)
         model.metrics, model.weights_sha256, model.notes = _metrics(result), result["weights_sha256"], result["notes"]
         model._steps, model._replaced = result["steps"], result.get("replaced", False)
+        if "loss" in (new_values := result.get("new_values", {})):
+            scores = {"loss": new_values["loss"], **new_values.get("metrics", {})}
+            model.metrics |= {f"new_values_{name}": float("nan" if value is None else value) for name, value in scores.items()}
         for warning in result["warnings"]:
             warn(warning)
     return model

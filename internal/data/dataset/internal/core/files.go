@@ -40,6 +40,10 @@ type Files struct {
 	// Copies specifies how rows with equal inputs are split in format csv: "together", "appended" or "apart", which is
 	// the default. Like Group, it applies to both the test and the validation split.
 	Copies string
+	// NewValues is the name of a column in format csv whose values, instead of the rows, are divided into Folds. It
+	// applies only to the test split. If Sample is not 0, only about that many rows of the table are then used.
+	NewValues string
+	Sample    int64
 	// Folds is the number of folds of a k-fold cross-validation, and Fold is the fold to use as the test set, from 1 to
 	// Folds. They are an alternative to Fraction in formats csv, images and arrays.
 	Folds, Fold int

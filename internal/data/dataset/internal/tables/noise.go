@@ -69,15 +69,17 @@ func (s *suspect) setValues(c *heldColumn) {
 type noiseTest struct {
 	*heldTable
 	suspects []*suspect
+	groups   *groupTest
 }
 
 func newNoiseTest(o *CSV, t *profile.Table, suspects []*suspect) *noiseTest {
-	return &noiseTest{newHeldTable(o, namesOf(t)), suspects}
+	return &noiseTest{newHeldTable(o, namesOf(t)), suspects, newGroupTest(o, namesOf(t))}
 }
 
 func (n *noiseTest) add(rows *tablefile.Rows) {
 	if len(n.suspects) > 0 {
 		n.hold(rows)
+		n.groups.add(rows)
 	}
 }
 
@@ -86,8 +88,8 @@ func (n *noiseTest) add(rows *tablefile.Rows) {
 // the column's name to its new type, "text".
 func (n *noiseTest) report(ctx context.Context, t *profile.Table, keepsPhrases bool) (texts map[string]string) {
 	// Spare the columns that the identifier test has meanwhile turned into text, because their words predict the
-	// target.
-	useless := slices.DeleteFunc(n.useless(ctx), func(s *suspect) bool { return t.Columns[s.at].Type != s.Type })
+	// target. Also spare groups that explain much of the target, even if the other columns explain the same.
+	useless := slices.DeleteFunc(n.useless(ctx), func(s *suspect) bool { return t.Columns[s.at].Type != s.Type || n.groups.isGroups(s.Name) })
 	texts = map[string]string{}
 	for _, s := range useless {
 		if keepsPhrases && s.hasPhrases(t) {

@@ -28,6 +28,14 @@ func withSplitFields(fields []nn.Field) []nn.Field {
 						"other rows. `appended` keeps a copy with its original only if it was appended later. The rule applies to both the " +
 						"test set and the validation set, unless they are split by `group` or `time`"})
 		}
+		if f := &fields[i]; f.Name == "test" {
+			f.Fields = append(f.Fields,
+				nn.Field{Name: "new_values", Type: nn.TypeText,
+					Summary: "divides the values of this column into `folds`, instead of the rows. Unlike with `group`, the model still reads " +
+						"the column, and the validation rows are drawn at random. lockstep sets it in the training that measures new values"},
+				nn.Field{Name: "sample", Type: nn.TypeInteger, Min: core.Bound(1), Max: core.Bound(1e12),
+					Summary: "with `new_values`, uses only about this many rows of the table for all splits together"})
+		}
 	}
 	return append(fields, nn.Field{Name: "appended_at", Type: nn.TypeIntegers, Min: core.Bound(0),
 		Summary: "the number of rows that the training table had before more were appended, or a list of such numbers. Each part is split " +
@@ -72,6 +80,14 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 		return err
 	}
 
+	newValues, err := s.findValueFolds(ctx, h.Test)
+	if err != nil {
+		return err
+	}
+	if newValues != nil {
+		plan.Test = partition.Holdout{} // The test rows are placed below, instead of drawn.
+	}
+
 	marks, borders := marker{Holdout: h}, s.opts.AppendedAt
 	var at []int
 	var hasher *rowHasher
@@ -94,7 +110,7 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 		if placed, err := marks.place(plan, rows); placed || err != nil {
 			return err
 		}
-		if related.follow(plan, rows) {
+		if newValues != nil && newValues.place(plan, rows) || related.follow(plan, rows) {
 			return nil
 		}
 

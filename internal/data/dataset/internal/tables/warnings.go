@@ -227,7 +227,7 @@ func (w *warner) warnUnlisted() {
 const minIDRange = 20
 
 // idName matches the names of identifier columns, such as "id", "user_id" and "orderID".
-var idName = regexp.MustCompile(`(?i)^(.*[_ -])?(id|uuid|guid)$|[a-z]I[dD]$`)
+var idName = regexp.MustCompile(`(?i:^(.*[_ -])?(id|uuid|guid)$)|[a-z]I[dD]$`)
 
 // warnInput warns if an input column is unlikely to help the model, for example because it is constant, mostly missing,
 // or an identifier.
