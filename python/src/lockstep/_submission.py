@@ -12,7 +12,7 @@ from typing import Any
 
 from lockstep._announcement import Announcement, withdraw
 from lockstep._connection import Connection, Deadline, StrPath
-from lockstep._errors import DataMissing, DeadlineExceeded, Error, InvalidJob, Unreachable, UploadInterrupted
+from lockstep._errors import DataMissing, DeadlineExceeded, InvalidJob, Unreachable, UploadInterrupted
 from lockstep._files import Source, collect
 from lockstep._scratch import scratch
 from lockstep._spec import Encoder
