@@ -48,6 +48,27 @@ func TestGroupsStayAnInputWhateverTheirName(t *testing.T) {
 	}
 }
 
+func TestDefaultModelPracticesUnknownIDs(t *testing.T) {
+	unrelated := generate(900, func(i int, r *rand.Rand) string { return fmt.Sprintf("P%d,%.5f,%.2f", i%150, r.Float64(), r.Float64()) })
+	for want, rows := range map[bool][]string{true: scoresOf(150, 6, "P%d"), false: unrelated} {
+		root := t.TempDir()
+		first, err := resolveTable(t, root, automaticTable, "p,a,y", rows, "data.columns.p=id")
+		noError(t, err)
+		trainTo(t, first, 1, "first.safetensors")
+		second, err := resolveTable(t, root, automaticTable, "p,a,y", rows, "data.columns.p=id", fromFirst)
+		noError(t, err)
+
+		for _, j := range []*prepare.Job{first, second} {
+			if text := string(j.Spec.Text()); strings.Contains(text, "spatial_dropout") != want {
+				t.Errorf("want dropout of ids: %t, but the job is\n%s", want, text)
+			}
+		}
+		if n := second.NewValues(t.Context()); want && !strings.Contains(n.Unmeasured, "start.weights") {
+			t.Errorf("the continued job measures %+v", n)
+		}
+	}
+}
+
 func TestOrdinaryColumnsAreNotGroups(t *testing.T) {
 	for column, row := range map[string]func(i int, r *rand.Rand) string{
 		"amount_paid": func(_ int, r *rand.Rand) string {

@@ -38,6 +38,8 @@ type auto struct {
 	// compact is true if the job's data.compact setting is turned on, so that categories are not stored in one-hot
 	// encoding.
 	compact bool
+	// groups is the column whose groups explain much of the target. It is looked for only in a table with ids.
+	groups string
 }
 
 // complete chooses the columns, splits, model and training settings for a table job with "model: auto".
@@ -80,6 +82,9 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 		if err := draft.Review(ctx, a.Spec, a.Root, a.Table); err != nil {
 			return err
 		}
+	}
+	if slices.ContainsFunc(a.Table.Columns, func(c profile.Column) bool { return c.Type == draft.TypeID }) {
+		a.groups = dataset.FindGroups(ctx, a.Data.WithTypes(a.Table), a.Root).Column
 	}
 	return a.setTable(a.joinLabels(targets))
 }

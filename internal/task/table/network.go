@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 	"github.com/lockstep-ml/lockstep/internal/task/draft"
 	"github.com/lockstep-ml/lockstep/internal/task/images"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // tableNet builds the default network for a table. Each input is encoded as a vector, and an ensemble of MLPs reads all
@@ -111,6 +112,11 @@ func (n *tableNet) addInput(input string, columns []string) string {
 			fields["lr_factor"] = 0.1
 		}
 		n.add("embedding", fields)
+		// An unknown id has a vector near zero. Hide some ids in training too, so that the network learns to use the other
+		// columns then. On three panels, a higher rate helped new ids little more, and cost accuracy on known ones.
+		if n.hidesIDs(columns) {
+			n.add("spatial_dropout", object{"rate": 0.1, "name": n.name(hiddenIDs)})
+		}
 		n.add("flatten", object{"name": name})
 	case !slices.ContainsFunc(columns, n.isUnbinned):
 		dim := min(max(256/len(columns), 2), 8)
@@ -124,6 +130,18 @@ func (n *tableNet) addInput(input string, columns []string) string {
 		return input
 	}
 	return name
+}
+
+// hiddenIDs is the name of the layer that hides some ids during training.
+const hiddenIDs = "hidden_ids"
+
+// hidesIDs reports whether the embedding of the given columns gets dropout. A continued model must keep its layers,
+// because their positions name its weights.
+func (n *tableNet) hidesIDs(columns []string) bool {
+	if n.start != nil {
+		return slices.ContainsFunc(n.start.Net.Model, func(l nn.Node) bool { return l.Name == hiddenIDs })
+	}
+	return slices.Contains(columns, n.groups)
 }
 
 // isUnbinned reports whether a column is neither a number nor a date.
