@@ -110,8 +110,11 @@ class Schedule:
             return
 
         first, last = self._calls, self._position(steps, self.plan.warmup if self.plan else 0) // self._every
+        if last <= first:  # a callback may have added or removed parameter groups since the scheduler got here
+            return
+
         groups = self.optimizer.param_groups
-        rates = np.empty((max(last - first, 0), len(groups)))
+        rates = np.empty((last - first, len(groups)))
         try:
             with _without_optimizer_steps():
                 for row in rates:
