@@ -1,6 +1,7 @@
 """The comparison with PyTorch accepts rounding, refuses wrong layers, and is short for large models."""
 
 from collections.abc import Callable
+from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -13,15 +14,18 @@ from torch.utils.data import TensorDataset
 
 import lockstep.torch
 from lockstep.torch._compare import _rounding, _sample, _step
+from lockstep.torch._weights import File
 
 
 def plant(monkeypatch: pytest.MonkeyPatch, right: str, wrong: str) -> None:
     """Put a mistake into each job that is compared."""
-    gradients = _step.gradients
+    gradients, planted = _step.gradients, set[Path]()
 
     def with_mistake(job: Path) -> Any:
-        assert right in job.read_text()
-        job.write_text(job.read_text().replace(right, wrong))
+        if job not in planted:  # a comparison may run its job again
+            assert right in job.read_text()
+            job.write_text(job.read_text().replace(right, wrong))
+            planted.add(job)
         return gradients(job)
 
     monkeypatch.setattr(_step, "gradients", with_mistake)
@@ -116,3 +120,53 @@ def test_large_model_computes_only_short_records() -> None:
 def test_short_records_show_that_padding_counts(narrowest: tuple[int, ...]) -> None:
     with pytest.raises(lockstep.InvalidJob, match="mask the padding"):
         saved(Decoder(visible=lambda ones: ones), texts((40, 12, 9, 17, *narrowest)))
+
+
+def save_pale_images(seed: int) -> Path:
+    """Save a partly frozen CNN. Its images have little contrast, so batch norm amplifies rounding errors until they flip a ReLU."""
+
+    def block(inputs: int, outputs: int) -> list[nn.Module]:
+        return [nn.Conv2d(inputs, outputs, 3, padding=int(inputs > 3), bias=False), nn.BatchNorm2d(outputs), nn.ReLU()]
+
+    torch.manual_seed(seed)
+    module = nn.Sequential(*block(3, 32), *block(32, 32), *block(32, 32), *block(32, 64), nn.AdaptiveAvgPool2d(1), nn.Flatten(), nn.Linear(64, 2))
+    module[:9].requires_grad_(False)
+    data = TensorDataset(1.5 + 0.02 * torch.randn(8, 3, 12, 12), torch.arange(8) % 2)
+    optimizer = torch.optim.SGD(module[9:].parameters())
+    return lockstep.torch.save(f"job{seed}", module, data, loss=F.cross_entropy, optimizer=optimizer, epochs=1, batch_size=8)
+
+
+def distort(monkeypatch: pytest.MonkeyPatch, name: str, change: Callable[[Tensor], Tensor]) -> None:
+    """Change one gradient in every result of a compared job."""
+    read = File.__getitem__
+    monkeypatch.setattr(File, "__getitem__", lambda file, key: change(read(file, key)) if key == name else read(file, key))
+
+
+def test_flipped_relus_are_accepted() -> None:
+    for seed in range(6):  # which seeds flip one depends on the processor
+        assert save_pale_images(seed).exists()
+
+
+def test_an_error_that_moves_with_the_weights_is_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each run has another wrong channel, as if a ReLU had flipped in it."""
+    channels = count()
+    distort(monkeypatch, "9.weight", lambda x: x.index_fill(0, torch.tensor(next(channels)), 0))
+    assert save_pale_images(0).exists()
+    assert next(channels) > 1
+
+
+WRONG_GRADIENTS: dict[str, Callable[[Tensor], Tensor]] = {
+    "too large by 0.5 %": lambda x: 1.005 * x,
+    "one channel is lost": lambda x: x.index_fill(0, torch.tensor(1), 0),
+    "two channels are swapped": lambda x: x[[1, 0, *range(2, len(x))]],
+    "offset by 1 %": lambda x: x + 0.01 * x.square().mean().sqrt(),
+    "not a number": lambda x: x.index_fill(0, torch.tensor(1), torch.nan),
+}
+
+
+@pytest.mark.parametrize("mistake", WRONG_GRADIENTS)
+@pytest.mark.parametrize(("seed", "name"), list(enumerate(["9.weight", "10.weight", "10.bias", "14.bias"])))
+def test_flipped_relus_hide_no_wrong_gradient(seed: int, name: str, mistake: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    distort(monkeypatch, name, WRONG_GRADIENTS[mistake])
+    with pytest.raises(lockstep.InvalidJob, match=f"the gradient of {name} differs"):
+        save_pale_images(seed)

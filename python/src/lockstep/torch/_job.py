@@ -51,6 +51,7 @@ from lockstep.torch._weights import Weight
 JOB_FILE = "job.yaml"
 PLACEMENT = ("workers", "checkpoint", "priority")  # fields that do not change the model
 
+_START_FILE = "start.safetensors"
 _LANES = 8  # the default of a job
 _MASKING = {"rand", "rand_like", "uniform", "bernoulli", "randint", "randint_like"}  # operators that may draw a mask
 
@@ -399,7 +400,8 @@ class Job:
 
     def _difference(self, network: Network, records: list[torch.Tensor]) -> str | None:
         with self._sample_job(network, records, len(records[0])) as job:
-            return _step.compare(_step.gradients(job), self.step, records, self._tensors, self._trained)
+            rewrite = partial(_weights.write, job.with_name(_START_FILE), network.parts)
+            return _step.compare(job, rewrite, self.step, records, self._tensors, self._trained)
 
     @contextmanager
     def _sample_job(self, network: Network, records: list[torch.Tensor], batch: int) -> Iterator[Path]:
@@ -419,7 +421,7 @@ class Job:
                 self._lengths.write(split, network.lengths)
         fields = network.fields(random=random)
         data = {"format": "arrays"} | {split: split for split in splits} | fields.pop("data")
-        job = {"name": self.name()} | job | {"data": data, "start": {"weights": "start.safetensors"}}
+        job = {"name": self.name()} | job | {"data": data, "start": {"weights": _START_FILE}}
         state = self.state.parts(network.parameters) if folder == self._folder else {}
         if state:
             job["start"]["optimizer"] = True

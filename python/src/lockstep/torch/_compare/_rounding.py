@@ -1,6 +1,12 @@
-"""Repeats a step in PyTorch with other rounding errors. How far its results move shows what rounding can explain."""
+"""Tells rounding errors from mistakes, by repeating a step with other rounding errors.
 
-from collections.abc import Iterator, Mapping, Sequence
+How far PyTorch's own results move shows what rounding can explain. That misses a ReLU or a maximum that only the job has flipped,
+which can change a gradient by several percent. Such a flip is an accident of the exact weights, whereas a mistake stays the same
+when the weights move a little. So a difference counts only as far as it repeats.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 import torch
@@ -12,7 +18,12 @@ from lockstep.torch._compare._reference import Reference, reference, restored
 from lockstep.torch._lower._operators import name_of
 from lockstep.torch._private import OpOverload, TorchDispatchMode, tree_leaves, tree_map_only
 
+# Computes a step in both ways with the present weights, and returns the differences of the tensors by name.
+Deviations = Callable[[], Iterable[tuple[str, Tensor]]]
+
 _NUDGE = 3e-6  # a relative change of the weights that has more effect than rounding
+_MOVE = 1e-3  # a relative change after which other activations are near 0, but the gradients are still alike
+_REPEATS = 8  # what this many independent errors have in common is about 2 % of their size
 _PARTIAL_SUMS = 16  # of a row, in lockstep's kernels
 _LONG_PRODUCT = 16384  # terms in each sum; more than most hidden layers have, and fewer than a vocabulary
 _PRODUCTS_AND_SUMS = ("mm", "addmm", "bmm", "sum", "mean", "_softmax_backward_data", "_log_softmax_backward_data")
@@ -20,26 +31,52 @@ _PRODUCTS_AND_SUMS = ("mm", "addmm", "bmm", "sum", "mean", "_softmax_backward_da
 
 def variants(
     step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str], level: float = 0.5
-) -> Iterator[Reference]:
-    """Yield steps that differ from the reference only by rounding. Each is computed when it is needed."""
+) -> Iterator[Iterable[Reference]]:
+    """Yield groups of steps that differ from the reference only by rounding. Each is computed when it is needed.
+
+    Rounding explains the smallest distance within a group. A nudge flips a certain ReLU in only one direction, and that accident
+    must not make room for a mistake.
+    """
     with _OtherSums():
         summed = reference(step, batch, tensors, level)
-    yield summed
+    yield [summed]
 
     del summed
-    for sign in (1, -1):  # rounding can flip a ReLU or a maximum, and deep networks amplify it
-        yield nudged(step, batch, tensors, trained, sign, level)
+    yield (nudged(step, batch, tensors, trained, sign, level) for sign in (1, -1))  # deep networks amplify rounding errors
 
 
 def nudged(
     step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str], sign: int, level: float = 0.5
 ) -> Reference:
     """Return the step after a change of the last digits of some weights."""
-    generator = torch.Generator().manual_seed(0)
+    with _moved(tensors, trained, sign * _NUDGE, seed=0):
+        return reference(step, batch, tensors, level)
+
+
+def repeating(deviations: Deviations, limits: Mapping[str, float], tensors: Mapping[str, Tensor], trained: Sequence[str]) -> list[str]:
+    """Return the names in limits whose deviations repeat at nearby weights, with a norm above their limit."""
+    wrong, common = list(limits), dict[str, Tensor]()
+    for seed in range(1, _REPEATS + 1):
+        with _moved(tensors, trained, _MOVE, seed):
+            for name, deviation in deviations():
+                if name in wrong:  # each element keeps its smallest deviation, or becomes 0 if the signs differ
+                    earlier = common.get(name, deviation)
+                    common[name] = deviation.clamp(earlier.clamp(max=0), earlier.clamp(min=0))
+
+        wrong = [name for name in wrong if not (name in common and common[name].norm() <= limits[name])]
+        if not wrong:
+            break
+    return wrong
+
+
+@contextmanager
+def _moved(tensors: Mapping[str, Tensor], trained: Sequence[str], amount: float, seed: int) -> Iterator[None]:
+    """For a while, change the trained weights at random by a relative amount."""
+    generator = torch.Generator().manual_seed(seed)
     with restored({name: tensors[name] for name in trained}):
         for name in trained:
-            tensors[name].detach().mul_(torch.randn(tensors[name].shape, generator=generator).mul_(sign * _NUDGE).add_(1))
-        return reference(step, batch, tensors, level)
+            tensors[name].detach().mul_(torch.randn(tensors[name].shape, generator=generator).mul_(amount).add_(1))
+        yield
 
 
 class _OtherSums(TorchDispatchMode):

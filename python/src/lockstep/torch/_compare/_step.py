@@ -1,8 +1,9 @@
 """Compares one step of a job with PyTorch."""
 
 import math
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import torch
@@ -15,7 +16,7 @@ from lockstep.torch._capture._export import Step
 from lockstep.torch._capture._modes import in_modes, modes_of
 from lockstep.torch._compare import _heap
 from lockstep.torch._compare._reference import Reference, reference, restored
-from lockstep.torch._compare._rounding import nudged, variants
+from lockstep.torch._compare._rounding import Deviations, nudged, repeating, variants
 from lockstep.torch._compare._sample import Sampler
 from lockstep.torch._feed._layout import describe
 from lockstep.torch._feed._reading import Splits
@@ -66,6 +67,11 @@ def check_padding(step: Step, data: Splits, sampler: Sampler, count: int, tensor
 
     level is the value of uniform random numbers.
     """
+
+    def deviations(narrow: list[Tensor]) -> Iterator[tuple[str, Tensor]]:
+        want, got = (reference(step, records, tensors, level).tensors for records in (narrow, sampler.widened(narrow)))
+        return ((name, got[name] - x) for name, x in want.items() if x.is_floating_point())
+
     for split, batch in {id(batch): (split, batch) for split, kept in data.narrowest.items() for batch in kept}.values():
         if not (short := sampler.short(batch)):
             continue
@@ -76,7 +82,8 @@ def check_padding(step: Step, data: Splits, sampler: Sampler, count: int, tensor
             got = reference(step, sampler.widened(narrow), tensors, level)
             trained = [name for name in want.tensors if tensors[name].requires_grad]
             errors = _distances(got.loss, ((name, x) for name, x in got.tensors.items() if not x.equal(want.tensors[name])), want)
-            difference = math.isfinite(want.loss) and _unexplained(errors, want, variants(step, narrow, tensors, trained, level), trained)
+            others = variants(step, narrow, tensors, trained, level)
+            difference = math.isfinite(want.loss) and _unexplained(errors, want, others, partial(deviations, narrow), tensors, trained)
         if difference:
             places, held = list(data.layout.axes), " and ".join(list(data.arrays)[1:])
             how = ", ".join(f"{describe(places[i])} to {list(data.train.shapes[i])} with {data.padding[i]}" for i in short)
@@ -94,9 +101,20 @@ def check_padding(step: Step, data: Splits, sampler: Sampler, count: int, tensor
             raise error
 
 
-def compare(got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str]) -> str | None:
-    """Describe a difference from PyTorch's loss, gradients or buffers that rounding does not explain, if there is one."""
-    want = reference(step, batch, tensors)
+def compare(
+    job: Path, rewrite: Callable[[], None], step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str]
+) -> str | None:
+    """Describe a difference from PyTorch's loss, gradients or buffers that rounding does not explain, if there is one.
+
+    rewrite gives the job the present values of the tensors.
+    """
+
+    def deviations() -> Iterator[tuple[str, Tensor]]:
+        rewrite()
+        got, want = gradients(job), reference(step, batch, tensors).tensors
+        return ((name, x - want[name]) for name, x, _ in got.joined(tensors) if name in trained)
+
+    got, want = gradients(job), reference(step, batch, tensors)
     sizes = _sizes(want)
     if not all(math.isfinite(sizes[name]) for name in (_LOSS, *trained)):
         raise InvalidJob(
@@ -109,7 +127,7 @@ def compare(got: File, step: Step, batch: Sequence[Tensor], tensors: Mapping[str
         return None
     errors = {name: sizes[name] for name in trained}  # for those that the file lacks
     errors |= _distances(float(got.metadata["loss"]), ((name, x) for name, x, _ in got.joined(tensors)), want)
-    if difference := _unexplained(errors, want, variants(step, batch, tensors, trained), trained):
+    if difference := _unexplained(errors, want, variants(step, batch, tensors, trained), deviations, tensors, trained):
         return difference
     _warn_of_underflow(step, batch, tensors, want)
     _compare_inference(float(got.metadata["inference_loss"]), step, batch)
@@ -120,15 +138,26 @@ def _sizes(want: Reference) -> dict[str, float]:
     return {name: x.norm().item() for name, x in want.tensors.items() if x.is_floating_point()} | {_LOSS: abs(want.loss)}
 
 
-def _unexplained(errors: Mapping[str, float], want: Reference, others: Iterator[Reference], trained: Sequence[str]) -> str | None:
+def _unexplained(
+    errors: Mapping[str, float],
+    want: Reference,
+    others: Iterator[Iterable[Reference]],
+    deviations: Deviations,
+    tensors: Mapping[str, Tensor],
+    trained: Sequence[str],
+) -> str | None:
     """Describe one of the distances from want that is too large for rounding, if there is one. others are variants of want."""
     sizes = _sizes(want)
     largest = max(sizes[name] for name in trained)
     allowed = {name: _TOLERANCE * sizes[name] + _FLOOR * largest for name in errors}
-    while not all(errors[name] <= allowed[name] for name in errors) and (other := next(others, None)):
-        moved = _distances(other.loss, other.tensors.items(), want)
-        allowed = {name: max(bound, 3 * moved[name]) for name, bound in allowed.items()}
-    if wrong := [name for name in errors if not errors[name] <= allowed[name]]:
+    while not all(errors[name] <= allowed[name] for name in errors) and (group := next(others, None)):
+        moves = [_distances(other.loss, other.tensors.items(), want) for other in group]
+        allowed = {name: max(bound, 3 * min(moved[name] for moved in moves)) for name, bound in allowed.items()}
+
+    wrong = [name for name in errors if not errors[name] <= allowed[name]]
+    if wrong and all(name in trained and math.isfinite(errors[name]) for name in wrong):  # a flip changes only gradients
+        wrong = repeating(deviations, {name: allowed[name] for name in wrong}, tensors, trained)
+    if wrong:
         name = wrong[-1]  # the nearest to the loss
         return f"{'the gradient of ' if name in trained else ''}{name} differs by {errors[name] / max(sizes[name], 1e-30):.1%}"
     return None
