@@ -28,16 +28,18 @@ UNACCUMULATED = "remove accumulate_grad_batches, and make the loader's batches t
 _BETWEEN_EPOCHS = "move that code to on_train_epoch_start or on_train_epoch_end"
 _BATCH_HOOKS = ("on_train_batch_start", "on_train_batch_end")
 _GRADIENT_HOOKS = ("on_before_zero_grad", "on_before_backward", "on_after_backward", "on_before_optimizer_step")
-_UNCALLED_HOOKS = (*_GRADIENT_HOOKS, "optimizer_zero_grad")
 _SAVING_HOOKS = ("state_dict", "on_save_checkpoint")
 # The methods of a module that make up an update, with the remedies for overriding them.
 _UPDATE_METHODS = {
     "backward": "compute the whole loss in training_step",
     "optimizer_step": 'for a warm-up, return a LambdaLR with "interval": "step" from configure_optimizers',
     "configure_gradient_clipping": "pass gradient_clip_val to the Trainer",
+    "optimizer_zero_grad": "let Lightning set the gradients to None before each update",
 }
 # The body of an optimizer_step that makes the usual update, and then steps a scheduler.
 _STEPS_SCHEDULER = re.compile(r"(?:super\([\w, ]*\)\.optimizer_step|optimizer\.step)\([\w, =*]*\)\nself\.(\w+)\.step\(\)")
+# The body of an optimizer_zero_grad that does what Lightning's does. Zeros would keep updating a parameter without a gradient.
+_CLEARS_GRADIENTS = re.compile(r"super\([\w, ]*\)\.optimizer_zero_grad\([\w, =*]*\)|(?!self\.)\w+\.zero_grad\((?:(?:set_to_none=)?True)?\)")
 # Lightning's callbacks that have batch hooks, but leave the training alone.
 _WATCHERS = ("ProgressBar", "ModelCheckpoint", "LearningRateMonitor", "DeviceStatsMonitor", "Timer")
 _REFUSED_CALLBACKS = {
@@ -62,15 +64,19 @@ def overrides(owner: object, method: str) -> bool:
 
 def stepped_scheduler(module: Any) -> LRScheduler | None:
     """Return the scheduler that a module's optimizer_step steps after the usual update, if that method does nothing else."""
-    is_only_override = sum("optimizer_step" in vars(kind) for kind in type(module).__mro__) == 2  # the other is Lightning's default
+    found = _STEPS_SCHEDULER.fullmatch(_body(module, "optimizer_step"))
+    scheduler = found and getattr(module, found[1], None)
+    return scheduler if isinstance(scheduler, LRScheduler) else None
+
+
+def _body(module: Any, name: str) -> str:
+    """Return the statements of the method by which a module overrides Lightning's, or "" if they may not be all that runs."""
+    is_only_override = sum(name in vars(kind) for kind in type(module).__mro__) == 2  # the other is Lightning's default
     with suppress(OSError, TypeError, SyntaxError):  # the source is not available
-        match ast.parse(textwrap.dedent(inspect.getsource(module.optimizer_step))).body:
+        match ast.parse(textwrap.dedent(inspect.getsource(getattr(module, name)))).body:
             case [ast.FunctionDef(decorator_list=[]) as method] if is_only_override:
-                statements = method.body[ast.get_docstring(method) is not None :]
-                found = _STEPS_SCHEDULER.fullmatch("\n".join(map(ast.unparse, statements)))
-                scheduler = found and getattr(module, found[1], None)
-                return scheduler if isinstance(scheduler, LRScheduler) else None
-    return None
+                return "\n".join(map(ast.unparse, method.body[ast.get_docstring(method) is not None :]))
+    return ""
 
 
 def check_trainer(trainer: Any) -> None:
@@ -109,8 +115,9 @@ def check_hooks(trainer: Any) -> None:
         )
     if "dataloader_iter" in inspect.signature(module.training_step).parameters:
         raise InvalidJob(f"{name}.training_step reads the loader itself, which workers cannot do; let it take batch and batch_idx")
+    followed = {"optimizer_step": stepped_scheduler(module), "optimizer_zero_grad": _CLEARS_GRADIENTS.fullmatch(_body(module, "optimizer_zero_grad"))}
     for method, advice in _UPDATE_METHODS.items():
-        if overrides(module, method) and not (method == "optimizer_step" and stepped_scheduler(module)):
+        if overrides(module, method) and not followed.get(method):
             raise InvalidJob(f"{name} overrides {method}, which workers cannot run; remove it, and {advice}")
 
     for callback in trainer.callbacks:
@@ -171,7 +178,7 @@ def _monitors(trainer: Any) -> list[tuple[Any, str | None]]:
 def _step_hooks(trainer: Any) -> Iterator[tuple[Any, str]]:
     """Yield the hooks that Lightning would call in every step, except for those that are known to leave the training alone."""
     for owner in (trainer.lightning_module, *trainer.callbacks):
-        for hook in (*_BATCH_HOOKS, *_UNCALLED_HOOKS):
+        for hook in (*_BATCH_HOOKS, *_GRADIENT_HOOKS):
             is_known = derives(owner, "ProgressBar") or (derives(owner, *_WATCHERS) and package_of(getattr(owner, hook, None)) in LIGHTNING)
             if overrides(owner, hook) and not is_known:
                 yield owner, hook
@@ -236,7 +243,7 @@ def _check_counters(trainer: Any, callback: Any, hook: str, counters: list[str])
             if not is_hook:
                 continue
 
-            if hook in _UNCALLED_HOOKS and function.__code__.co_name not in _UNCALLED_HOOKS:
+            if hook in _GRADIENT_HOOKS and function.__code__.co_name not in _GRADIENT_HOOKS:
                 raise InvalidJob(
                     f"{subject}, and {function.__qualname__} reads that value. It would be wrong, because lockstep never calls "
                     f"{hook}. Count in on_train_batch_end, or use trainer.global_step"

@@ -64,4 +64,5 @@ def _advice(setting: str) -> str:
     return remedy(
         "remove that, and pass a function from the step to the rate, or your LRScheduler, as scheduler=",
         trainer="remove that, and give the Trainer a LambdaLR in optimizers=",
+        lightning='remove that, and return a LambdaLR with "interval": "step" from configure_optimizers',
     )
