@@ -38,16 +38,21 @@ func ProgressEvents(r job.Reader, parent *pipe.Pipe, withLosses bool) runner.Obs
 		if s.Steps > 0 {
 			s.Step = min(s.Step, float64(s.Steps))
 		}
+		succeeded := j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED
+		if point != nil && (running(j) || succeeded) {
+			s.Epoch = min(point.GetCursor().GetEpoch()+1, j.GetEpochs())
+			s.Training = "loss " + display.Number(point.GetLoss())
+		}
 		switch {
 		// Report the actual number of steps, because the job may have stopped early.
-		case j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED:
+		case succeeded:
 			s.Steps = runner.NewResult(j, 0, 0).Steps
 			s.Step = float64(s.Steps)
 		case running(j) && point != nil:
-			s.Doing = fmt.Sprintf("epoch %d/%d, loss %s", min(point.GetCursor().GetEpoch()+1, j.GetEpochs()), j.GetEpochs(), display.Number(point.GetLoss()))
 			if limit := j.GetFeedLimit(); limit != "" {
-				s.Doing += ", " + limit
+				s.Training += ", " + limit
 			}
+			s.Doing = fmt.Sprintf("epoch %d/%d, %s", s.Epoch, j.GetEpochs(), s.Training)
 		}
 
 		s.Losses, losses.unsent = losses.unsent, nil

@@ -72,6 +72,10 @@ type Progress struct {
 	Steps    int64    `json:"steps"` // Steps is the total number of steps, or 0 if that is not known yet.
 	Doing    string   `json:"doing"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Epoch counts from 1, and Training is the text that follows it in Doing. They let a parent that trains in several
+	// jobs count the epochs across all of them. Both are set only while the job trains, and after it has succeeded.
+	Epoch    int32  `json:"epoch,omitempty"`
+	Training string `json:"training,omitempty"`
 	// Losses holds the losses of the steps since the previous Progress event, if the parent has asked for them.
 	Losses []Loss `json:"losses,omitempty"`
 }

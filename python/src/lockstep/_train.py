@@ -63,6 +63,7 @@ class Hooks:
     follows: Mapping[str, Any] | None = None  # the link of the job that this one continues, with the epochs and steps so far; or empty
     on_link: Callable[[Mapping[str, Any]], None] | None = None  # with follows, gets the link of this job
     bar: Any = None  # the progress bar of all jobs of the training
+    name_epoch: Callable[[int], str] | None = None  # with bar, names an epoch of this job as the whole training counts it
 
 
 def train(
@@ -299,10 +300,11 @@ def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, wei
                 case {"link": link} if hooks.on_link:
                     hooks.on_link(link)
                 case {"progress": state}:
-                    shown.total = max(before + state["steps"], shown.total or 0) if before else state["steps"]
+                    shown.total = state["steps"] if hooks.bar is None else max(before + state["steps"], shown.total or 0)
                     shown.n = round(before + state["step"], 2)
-                    set_status(shown, state["doing"])
-                    log_steps(shown, state["doing"])
+                    doing = f"{hooks.name_epoch(state['epoch'])}, {state['training']}" if hooks.name_epoch and "epoch" in state else state["doing"]
+                    set_status(shown, doing)
+                    log_steps(shown, doing)
                     if hooks.logger and "losses" in state:
                         shown.clear()  # the hook may print
                         hooks.logger(_losses(state))

@@ -1,6 +1,7 @@
 """Knows where a training is, and writes the job that trains from there."""
 
 import copy
+import math
 import shutil
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
@@ -94,6 +95,11 @@ class Course:
     def epochs(self) -> int:
         """Return the whole epochs of the call before the present job."""
         return self.place.position // self._data.whole_epoch() - self._first_epoch
+
+    def epochs_left(self) -> int:
+        """Return the number of epochs in which the present job and its successors train."""
+        position, whole = self.place.position, self._data.whole_epoch()
+        return math.ceil((position % whole + self._left(position, self.steps)) / whole)
 
     def cursor(self) -> Cursor | None:
         """Return the cursor of the present job; None if the training does not depend on one."""

@@ -90,6 +90,7 @@ class Callbacks:
 
     first_step: int = 0  # every also counts this many steps before the call
     first_epoch: int = 0  # and messages these epochs
+    last_epoch: int | None = None  # of the whole training as the script counts it, if this call may end before; 0 if there is none
     scaled: Sequence[int] = ()  # like every, but a plan keeps their fraction of the training
     cursor: Cursor | None = None  # at which the call begins
     logger: Logger | None = None
@@ -150,8 +151,16 @@ class Epochs:
         hooks = Hooks(self._call if waits else None, feeder, own.logger and self._log, steps if own.on_step or own.logger else None)
         hooks.on_plan = self._follow_plan if adjusts else None
         hooks.on_link = self._course.link.update
-        hooks.follows, hooks.bar = self._course.place.link, bar
+        hooks.follows, hooks.bar, hooks.name_epoch = self._course.place.link, bar, self._name_epoch
         return hooks
+
+    def _name_epoch(self, number: int) -> str:
+        """Return the script's name for an epoch of the present job."""
+        own, plan, before = self._callbacks, self._schedule.plan, self._callbacks.first_epoch + self._epochs
+        last = own.last_epoch
+        if plan or last is None:
+            last = before + (math.ceil(plan.steps / plan.steps_per_epoch) if plan else self._course.epochs_left())
+        return f"epoch {before + number}/{max(last, before + number)}" if last else f"epoch {before + number}"
 
     def _follow_plan(self, fields: Mapping[str, Any]) -> None:
         plan = Plan(**fields)

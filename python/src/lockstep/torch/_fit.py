@@ -151,6 +151,7 @@ def _train(folder: Path, training: Training, feeding: Feeding, callbacks: Callba
                     follower.begin_job(course)
                 model, is_last = _run(relay, Epochs(callbacks, relay), bar, cluster, out, result)
                 if is_last:
+                    bar.total = round(bar.n)  # the training may have stopped early
                     break
 
                 if follower and course.job.schedule.had_plan:

@@ -181,6 +181,7 @@ class _Loop:
             roots={"callbacks": roots},
             first_step=self._first,
             first_epoch=trainer.current_epoch,
+            last_epoch=None if trainer.max_steps > 0 else max(trainer.max_epochs, 0),
             logger=lambda losses: self._replay.losses.update({self._first + step: loss for step, loss in losses.items()}),
             on_short_step=lambda step, records: self._replay.short_steps.update({self._first + step: records}),
             calls_step=True,

@@ -218,6 +218,7 @@ class _Loop:
             roots={"trainer": trainer, **own, **users.roots} if has_epochs or scaled or users.every else {},
             first_step=first,
             first_epoch=first // self._per_epoch,
+            last_epoch=None if self.is_last else trainer.state.num_train_epochs,
             scaled=scaled,
             cursor=self._cursor,
             logger=self._reports.log,
