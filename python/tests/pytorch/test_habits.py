@@ -99,12 +99,12 @@ def test_trained_module_beside_the_given_one() -> None:
         lockstep.torch.fit(**arguments(both) | {"module": both[1]})
 
 
+@pytest.mark.filterwarnings("error:.*eval mode")
 def test_parts_that_are_not_trained_stay_in_eval_mode() -> None:
     teacher, backbone = (nn.Sequential(nn.Linear(3, 3), nn.Dropout()).eval() for _ in range(2))
     module = nn.Sequential(backbone, teacher, head := nn.Linear(3, 3))
     optimizer, step = torch.optim.SGD(module[1:].parameters()), lambda x: (head(backbone(x)) * teacher(x).detach()).mean()
-    with pytest.warns(UserWarning, match="dropout stays off"):
-        assert "dropout" not in save(module, optimizer=optimizer, step=step)
+    assert "dropout" not in save(module, optimizer=optimizer, step=step)
 
 
 def test_part_of_an_epoch_and_a_second_call() -> None:

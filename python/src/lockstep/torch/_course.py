@@ -21,6 +21,7 @@ from lockstep.torch._feed._reading import Splits
 from lockstep.torch._feed._seeds import seeded, snapshot
 from lockstep.torch._feed._stream import Start
 from lockstep.torch._job import Job
+from lockstep.torch._private import BatchNorm
 from lockstep.torch._recipe._function import RateFunction
 from lockstep.torch._recipe._schedule import is_plateau, plain_optimizer
 from lockstep.torch._training import Training
@@ -177,7 +178,9 @@ class Course:
         self._captures = change.of_network or (not change.what and self._data.preview is not None)
 
         optimized = {id(x) for group in plain_optimizer(arguments["optimizer"]).param_groups for x in group["params"]}
-        idle = [name for name, x in own.module.named_parameters() if x.requires_grad and id(x) not in optimized]
+        # Fine-tuning often unfreezes a whole block, and keeps its batch norms from the optimizer on purpose.
+        norms = {id(x) for m in own.module.modules() if isinstance(m, BatchNorm) for x in m.parameters()}
+        idle = [name for name, x in own.module.named_parameters() if x.requires_grad and id(x) not in optimized and id(x) not in norms]
         if idle and change.of_network:
             warn(
                 f"{idle[0]} requires a gradient, but it is not trained, because it is not among the optimizer's parameters; add "

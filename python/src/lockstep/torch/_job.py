@@ -22,7 +22,7 @@ from lockstep.torch import _weights
 from lockstep.torch._capture import _inspection
 from lockstep.torch._capture._batch import Sizes
 from lockstep.torch._capture._export import DependsOnTensor, FunctionStep, Step, capture, has_one_size, origin, sample_for
-from lockstep.torch._capture._modes import in_modes, modes_of, switch_parts
+from lockstep.torch._capture._modes import in_modes, modes_of, switch_parts, with_frozen_statistics
 from lockstep.torch._compare import _heap, _overrides, _step
 from lockstep.torch._compare._carried import explaining_state
 from lockstep.torch._compare._constancy import Trials, explain_branch
@@ -291,7 +291,8 @@ class Job:
                 self._find_trained()
         try:
             records = 1 if self.step.singly else max(2, sizes[0])
-            program = capture(self.step, self._sampler.in_job(self._sample), records, fixed=len(sizes) == 1)
+            with with_frozen_statistics(self.step):
+                program = capture(self.step, self._sampler.in_job(self._sample), records, fixed=len(sizes) == 1)
         except DependsOnTensor as error:
             explain_branch(self.step, self._sample, self._tensors, error.line)
             raise

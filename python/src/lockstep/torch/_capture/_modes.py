@@ -1,13 +1,16 @@
 """Takes the place of the call module.train(), which goes away with a script's loop."""
 
 from collections.abc import Collection, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 from torch import nn
 
 from lockstep._warnings import warn
 from lockstep.torch._capture._wrappers import replaced
+from lockstep.torch._private import BatchNorm
 from lockstep.torch._remedies import remedy
+
+_NO_MOMENTUM = 1e-90  # a job needs one above 0. Its product with any float32 rounds to 0
 
 
 def modes_of(module: nn.Module) -> dict[nn.Module, bool]:
@@ -67,6 +70,21 @@ def following_modes(module: nn.Module, modes: Mapping[nn.Module, bool]) -> Itera
     wanted |= {m: True for m in module.modules() if m not in wanted}
 
 
+@contextmanager
+def with_frozen_statistics(module: nn.Module) -> Iterator[None]:
+    """Surround a capture, so that it includes the running statistics that batch norms have stopped tracking.
+
+    Lightning's BaseFinetuning freezes a batch norm in that way. In training mode, PyTorch then leaves the statistics out of the
+    call, although eval mode still needs them. Here the norm tracks them with a momentum that is too small to change them.
+    """
+    with ExitStack() as stack:
+        for m in module.modules():
+            if isinstance(m, BatchNorm) and m.training and not m.track_running_stats and m.running_mean is not None:
+                stack.enter_context(replaced(m, "track_running_stats", True))
+                stack.enter_context(replaced(m, "momentum", _NO_MOMENTUM))
+        yield
+
+
 def switch_parts(module: nn.Module, parameters: Collection[int]) -> None:
     """Decide on the parts in eval mode of a module in training mode. parameters has the ids of those that are trained.
 
@@ -81,8 +99,6 @@ def switch_parts(module: nn.Module, parameters: Collection[int]) -> None:
             found.setdefault("fit trains it with its dropout turned on, unless you set the dropout rates to 0", name)
             for m in set(idle) - set(norms):
                 m.training = True
-        elif drops and len(idle) > 1:
-            found.setdefault("is frozen, so its dropout stays off during the training", name)
         elif trained and not norms and len(idle) > 1:
             found.setdefault("stays in that mode while its weights are trained", name)
         if trained and norms and len(idle) > 1:

@@ -87,10 +87,11 @@ class Network:
             calls[layer.tensors["running_mean"].weight].append(layer)
         shared = {weight: layers for weight, layers in calls.items() if len(layers) > 1}
         for layers in shared.values():
-            keep = 1 - layers[0].fields.get("momentum", 0.1)
+            momentum = layers[0].fields.get("momentum", 0.1)
+            keep = 1 - momentum
             factors = [keep**later for later in reversed(range(len(layers)))]
             for layer, factor in zip(layers, factors, strict=True):
-                layer.fields["momentum"] = 1 - keep ** len(layers)
+                layer.fields["momentum"] = 1 - keep ** len(layers) or momentum  # that of frozen statistics is lost in keep
                 for name in ("running_mean", "running_var"):
                     layer.tensors[name] = replace(layer.tensors[name], suffix=f"*{factor / sum(factors):.9g}")
         return [weight.name for weight in shared]
