@@ -10,13 +10,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/number"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/series"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // Baseline is the score of a trivial prediction that needs no model. A model that does not beat it has learned nothing.
 //
 // For classes, the prediction is the most frequent class in the training data, and for numbers it is their mean. For a
-// time series, it is the last value or the value from one season earlier, whichever scores better.
+// time series, it is the last value or the value from one season earlier, whichever scores better. Rows count by their
+// weights, as they do in the model's metrics.
 type Baseline struct {
 	// Metric is accuracy for classes, micro_f1 for multi-label targets, ndcg_at_10 for recommendations, or rmse for
 	// numbers. The rmse is in the units of the data.
@@ -75,15 +77,7 @@ func baselineOf(s *Summary) *Baseline {
 		return b
 	}
 	if len(s.Train.Classes) > 0 {
-		most := 0
-		for i, c := range s.Train.Classes {
-			if c.Count > s.Train.Classes[most].Count {
-				most = i
-			}
-		}
-		b.Metric, b.Answer = "accuracy", s.Train.Classes[most].Name
-		b.Value = float64(last.Classes[most].Count) / float64(last.Records)
-		return b
+		return b.ofConstant(TotalsOf(s.Train, ""), TotalsOf(last, ""), core.ColCategory)
 	}
 	if all := columnBaselines(s); len(all) == 1 {
 		all[0].Target = ""
@@ -92,37 +86,61 @@ func baselineOf(s *Summary) *Baseline {
 	return nil
 }
 
+// TotalsOf returns the weighted totals of a split's target column, or of its first target if the name is empty. They are
+// empty for a target whose values are not summarized, such as a class for each token.
+func TotalsOf(p *Part, target string) (t stats.Totals) {
+	column := targetOf(p)
+	if column != nil {
+		target = cmp.Or(target, column.Name)
+	}
+	if totals, isTable := core.NotesOf(p).Targets[target]; isTable {
+		return totals
+	}
+
+	// Only tables have weights, so every other record counts once.
+	for _, c := range p.Classes {
+		t.Weight, t.Classes, t.Names = float64(p.Records), append(t.Classes, float64(c.Count)), append(t.Names, c.Name)
+	}
+	if column != nil && column.Mean != nil {
+		t.Weight, t.Mean = float64(p.Records), *column.Mean
+		t.M2 = t.Weight * *column.Deviation * *column.Deviation
+	}
+	return t
+}
+
+// ofConstant completes the baseline with the best constant prediction for the training rows, and with its score on the
+// test rows. kind is the type of the target column. The result is nil if either split lacks the target.
+func (b *Baseline) ofConstant(train, test stats.Totals, kind string) *Baseline {
+	switch {
+	case train.Weight == 0 || test.Weight == 0:
+		return nil
+	case kind == core.ColList:
+		b.Metric = "micro_f1"
+		b.Answer, b.Value = labelBaseline(train, test)
+	case kind == core.ColNumber:
+		b.Metric, b.Answer = "rmse", sixDigits(train.Mean)
+		// The mean squared error of a constant prediction is the variance plus the squared bias.
+		b.Value = math.Hypot(math.Sqrt(test.M2/test.Weight), test.Mean-train.Mean)
+	default:
+		most := slices.Index(train.Classes, slices.Max(train.Classes))
+		b.Metric, b.Answer, b.Value = "accuracy", train.Names[most], test.Classes[most]/test.Weight
+	}
+	return b
+}
+
 // columnBaselines returns a Baseline for each target column. It is measured on the last split, using the rows that have
-// a value for that target. A column is omitted if its most frequent training class is too rare in that split to be
-// listed in the summary.
+// a value for that target.
 func columnBaselines(s *Summary) (all []*Baseline) {
 	var data string
 	var last *Part
 	for data, last = range s.Parts() {
 	}
-	for _, train := range s.Train.Columns {
-		i := slices.IndexFunc(last.Columns, func(c PartColumn) bool { return c.Name == train.Name })
-		if train.Role != "target" || i < 0 {
+	for _, c := range s.Train.Columns {
+		if c.Role != "target" {
 			continue
 		}
-		b, test := &Baseline{Data: data, Target: train.Name}, last.Columns[i]
-		if train.Type == core.ColList {
-			b.Metric = "micro_f1"
-			b.Answer, b.Value = labelBaseline(core.NotesOf(s.Train).Labels[train.Name], core.NotesOf(last).Labels[train.Name], s.Train.Records-train.Missing, last.Records-test.Missing)
-			all = append(all, b)
-			continue
-		}
-		if train.Mean != nil && test.Mean != nil {
-			b.Metric, b.Answer = "rmse", sixDigits(*train.Mean)
-			// The mean squared error of a constant prediction is the variance plus the squared bias.
-			b.Value = math.Hypot(*test.Deviation, *test.Mean-*train.Mean)
-		}
-		for _, class := range test.Words {
-			if len(train.Words) > 0 && class.Name == train.Words[0].Name {
-				b.Metric, b.Answer, b.Value = "accuracy", class.Name, float64(class.Count)/float64(last.Records-test.Missing)
-			}
-		}
-		if b.Metric != "" {
+		b := &Baseline{Data: data, Target: c.Name}
+		if b.ofConstant(TotalsOf(s.Train, c.Name), TotalsOf(last, c.Name), c.Type) != nil {
 			all = append(all, b)
 		}
 	}
@@ -136,27 +154,25 @@ func labelColumnsBaseline(s *Summary, spec Spec) *Baseline {
 	if !ok || len(table.Targets) < 2 || len(table.Outputs) > 0 || table.NormaliseTarget != "none" {
 		return nil
 	}
-	counts := func(p *Part) (all []Count) {
+	labels := func(p *Part) stats.Totals {
+		all := stats.Totals{Names: table.Targets}
 		for _, name := range table.Targets {
 			i := slices.IndexFunc(p.Columns, func(c PartColumn) bool { return c.Name == name })
 			if i < 0 || !isIndicator(p.Columns[i]) {
-				return nil
+				return stats.Totals{}
 			}
-			all = append(all, Count{Name: name, Count: int64(math.Round(*p.Columns[i].Mean * float64(p.Records)))})
+			t := TotalsOf(p, name)
+			// Rounding to float32 removes the error of the running mean, so that equally frequent labels tie.
+			all.Weight, all.Classes = t.Weight, append(all.Classes, float64(float32(t.Mean*t.Weight)))
 		}
 		return all
 	}
 
-	b := &Baseline{Metric: "micro_f1"}
+	b := &Baseline{}
 	var last *Part
 	for b.Data, last = range s.Parts() {
 	}
-	train, test := counts(s.Train), counts(last)
-	if train == nil || test == nil {
-		return nil
-	}
-	b.Answer, b.Value = labelBaseline(train, test, s.Train.Records, last.Records)
-	return b
+	return b.ofConstant(labels(s.Train), labels(last), core.ColList)
 }
 
 // isIndicator reports whether a column holds only 0 and 1. Among the numbers from 0 to 1, only those have the largest
@@ -171,32 +187,32 @@ func isIndicator(c PartColumn) bool {
 
 // labelBaseline finds the constant set of labels with the best micro F1 on the training records. It returns that set
 // and its micro F1 on the test records. train and test must list the labels in the same order.
-func labelBaseline(train, test []Count, trainRecords, testRecords int64) (answer string, f1 float64) {
-	order := make([]int, len(train))
+func labelBaseline(train, test stats.Totals) (answer string, f1 float64) {
+	order := make([]int, len(train.Classes))
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(train[b].Count, train[a].Count) })
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(train.Classes[b], train.Classes[a]) })
 	// scores returns the micro F1 of each candidate baseline. Element n is the score of always predicting the n+1 most
 	// frequent training labels.
-	scores := func(counts []Count, records int64) (byLabels []float64) {
-		var all, hits int64
-		for _, c := range counts {
-			all += c.Count
+	scores := func(t stats.Totals) (byLabels []float64) {
+		var all, hits float64
+		for _, weight := range t.Classes {
+			all += weight
 		}
 		for n, i := range order {
-			hits += counts[i].Count
-			byLabels = append(byLabels, 2*float64(hits)/float64(max(int64(n+1)*records+all, 1)))
+			hits += t.Classes[i]
+			byLabels = append(byLabels, 2*hits/(float64(float64(n+1)*t.Weight)+all))
 		}
 		return byLabels
 	}
-	onTrain := scores(train, trainRecords)
+	onTrain := scores(train)
 	best := slices.Index(onTrain, slices.Max(onTrain))
 	var names []string
 	for _, i := range order[:best+1] {
-		names = append(names, train[i].Name)
+		names = append(names, train.Names[i])
 	}
-	return strings.Join(names, "|"), scores(test, testRecords)[best]
+	return strings.Join(names, "|"), scores(test)[best]
 }
 
 // targetOf returns the first target column of a split, or nil if there is none.

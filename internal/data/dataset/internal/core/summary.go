@@ -65,8 +65,8 @@ type partNotes struct {
 	Levels   imagefile.Levels
 	Naive    map[string]float64 // the metrics of the naive baseline, as in shard.Manifest.Naive
 	Inputs   stats.Sketch
-	Names    stats.Sketch       // fingerprints of ignored columns that hold names or titles
-	Labels   map[string][]Count // the label counts of each multi-label target, in the order of the fitted labels
+	Names    stats.Sketch            // fingerprints of ignored columns that hold names or titles
+	Targets  map[string]stats.Totals // the weighted totals of each target column of a table
 	// The remaining fields apply to tables. Dropped counts the dropped rows by the column whose value was missing, and
 	// DroppedClasses counts them by class. DistinctInputs estimates how many different rows the columns can express,
 	// and is 0 for other data.

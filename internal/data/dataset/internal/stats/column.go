@@ -98,3 +98,27 @@ func (t *Accumulator) AddCategory(i int32) {
 	}
 	t.Counts[i]++
 }
+
+// Totals summarizes a target column as the loss and the metrics see it, with every row counted by its weight.
+type Totals struct {
+	Weight float64 // the total weight of the rows that have the target
+	// Classes holds the total weight of each class or label, and Names holds their names. Both are empty for a number.
+	Classes []float64
+	Names   []string
+	// Mean and M2 are the weighted mean of a number, and the weighted sum of its squared deviations.
+	Mean, M2 float64
+}
+
+// Add adds a row with the given weight. Its target is either a number, or the indexes of its classes or labels.
+func (t *Totals) Add(weight, number float64, classes ...int32) {
+	if weight == 0 {
+		return
+	}
+	t.Weight += weight
+	d := number - t.Mean
+	t.Mean += d * weight / t.Weight
+	t.M2 += float64(weight * d * (number - t.Mean))
+	for _, c := range classes {
+		t.Classes[c] += weight
+	}
+}

@@ -32,8 +32,10 @@ type csvColumn struct {
 	queued    int
 	similar   *cell.Similar // finds categories regardless of case and spacing; built on first use
 	isUnknown bool          // The current row's category is not in the training set.
-	latest    float64       // the last date that was encoded, in Unix seconds
+	latest    float64       // the last number that was encoded, or the last date in Unix seconds
+	tags      []int32       // the last list that was encoded, as indexes of categories
 	stats.Accumulator
+	totals    stats.Totals   // for a target, the weighted totals of the rows so far
 	lookalike cell.Lookalike // detects values that parse as dates but may be something else
 	otherZone string         // warning about the first timestamp whose time zone contradicts data.zones
 
@@ -126,6 +128,7 @@ func (c *RowEncoder) addTargets(m *shard.Manifest) {
 	var targets []csvColumn
 	for _, t := range fittedTargets(o, m) {
 		col := csvColumn{Column: t, Encoder: encoder.New(t), Numbers: t.Width(), mask: maskField(o, rows, t.Name)}
+		col.totals = stats.Totals{Names: t.Categories, Classes: make([]float64, len(t.Categories))}
 		if t.Type == core.ColCategory {
 			col.Encoder, col.Numbers = encoder.Index{Categories: encoder.NewCategories(t.Categories)}, 1
 		}

@@ -3,10 +3,8 @@ package tables
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"io"
 	"iter"
-	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
@@ -14,7 +12,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/wording"
-	"github.com/lockstep-ml/lockstep/internal/data/inventory"
 	"github.com/lockstep-ml/lockstep/internal/domain/drift"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
@@ -294,6 +291,7 @@ func (c *RowEncoder) encodeCategory(col *csvColumn, field string, missing bool) 
 func (c *RowEncoder) encodeList(col *csvColumn, field string) error {
 	r := c.encode(col, encoder.Value{Text: field})
 	col.AddTags(r.Tokens)
+	col.tags = r.Tokens
 	if r.Invalid {
 		col.Unknown++
 		c.warnRow(col, "%q has tags that are not in the training set, so the model ignores them", wording.Clip(field))
@@ -339,6 +337,7 @@ func (c *RowEncoder) encodeNow(col *csvColumn, v float64) bool {
 // putNumber encodes a parsed number, either immediately or through the quantile queue. Outside the training set, it
 // also warns if the number looks wrong.
 func (c *RowEncoder) putNumber(col *csvColumn, v float64) error {
+	col.latest = v
 	if col.queued >= 0 {
 		c.quantiles.put(col, v)
 	} else if !c.encodeNow(col, v) {
@@ -351,48 +350,4 @@ func (c *RowEncoder) putNumber(col *csvColumn, v float64) error {
 		c.checkNumber(col, v)
 	}
 	return nil
-}
-
-// encodeTarget encodes a target, and its mask if it has one.
-func (c *RowEncoder) encodeTarget(col *csvColumn) error {
-	if c.masked {
-		weight, err := targetWeight(c.Rows, col.At, col.Type, col.mask)
-		binary.LittleEndian.PutUint32(c.Planes[col.plane+1], math.Float32bits(float32(weight)))
-		if weight == 0 {
-			col.Missing++
-			clear(col.slot)
-			return err
-		}
-	} else if isMissing(c.Rows, col.At, col.Type) {
-		return checkMissing(c.Opts, c.Rows, col.Name, c.Rows.Field(col.At))
-	}
-	if col.Type == core.ColNumber {
-		return c.encodeNumber(col)
-	}
-	field := c.Rows.Field(col.At)
-	if col.Type == core.ColList {
-		return c.encodeList(col, field)
-	}
-	r := c.encodeWord(col, encoder.Value{Text: field})
-	if r.Invalid && inventory.IsNoLabel(field) {
-		return c.Rows.Source.LineErrorf(c.Rows.Line, "target %q: class -1 is not in the training set; if it means no label, use %s", col.Name, remedy.Set("data.skip_unlabeled", true))
-	}
-	if r.Invalid {
-		return c.Rows.Source.LineErrorf(c.Rows.Line, "target %q: class %q is not in the training set%s",
-			col.Name, wording.Clip(field), suggest.DidYouMeanThen(field, col.Categories, "correct it, or add records of this class to the training set"))
-	}
-	col.Accumulator.AddCategory(r.Index)
-	return nil
-}
-
-// encodeWeight encodes the current row's loss weight, which must not be missing or negative.
-func (c *RowEncoder) encodeWeight() error {
-	field := c.Rows.Field(c.weight.At)
-	if c.Rows.Missing(c.weight.At, field) {
-		return checkMissing(c.Opts, c.Rows, c.Opts.Weight, field)
-	}
-	if v, err := c.Rows.Parse(c.weight.At, field); err == nil && v < 0 {
-		return c.Rows.Source.LineErrorf(c.Rows.Line, "weight %q: %s is negative; correct it", c.Opts.Weight, wording.Clip(field))
-	}
-	return c.encodeNumber(c.weight)
 }

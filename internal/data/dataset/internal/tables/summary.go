@@ -80,6 +80,10 @@ func (c *RowEncoder) Describe(p *core.Part) {
 	columns := slices.Clone(c.Inputs)
 	if !c.Opts.isSeries {
 		columns = append(columns, c.targets...)
+		core.NotesOf(p).Targets = map[string]stats.Totals{}
+		for _, col := range c.targets {
+			core.NotesOf(p).Targets[col.Name] = col.totals
+		}
 	}
 	if c.weight != nil {
 		columns = append(columns, *c.weight)
@@ -111,20 +115,8 @@ func (c *RowEncoder) Describe(p *core.Part) {
 		}
 		p.Columns = append(p.Columns, c.describeColumn(&columns[i]))
 	}
-	core.NotesOf(p).Labels = c.labelCounts()
 	core.NotesOf(p).DroppedClasses, core.NotesOf(p).DistinctInputs = c.droppedClasses, c.distinctInputs()
 	core.NotesOf(p).Warnings = c.warnings(p, columns)
-}
-
-// labelCounts returns, for each multi-label target, how many records have each label.
-func (c *RowEncoder) labelCounts() map[string][]core.Count {
-	labels := map[string][]core.Count{}
-	for _, col := range c.targets {
-		for i := 0; col.Type == core.ColList && i < len(col.Categories); i++ {
-			labels[col.Name] = append(labels[col.Name], core.Count{Name: col.Categories[i], Count: col.Counts[i]})
-		}
-	}
-	return labels
 }
 
 func (c *RowEncoder) describeColumn(col *csvColumn) core.PartColumn {
