@@ -21,7 +21,7 @@ model:
 recipe: autoencoder
 loss: mse
 optimizer: {adam: {lr: 0.001}}
-schedule: {cosine: {warmup: 200}}
+schedule: {cosine: {warmup: 200, max_warmup: 0.2}}
 epochs: 10
 global_batch: 128
 lanes: 8

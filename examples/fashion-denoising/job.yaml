@@ -19,7 +19,7 @@ model:
 recipe: {denoising_autoencoder: {noise: 0.3, mask: 0.3}}
 loss: mse
 optimizer: {adam: {lr: 0.001}}
-schedule: {cosine: {warmup: 200}}
+schedule: {cosine: {warmup: 200, max_warmup: 0.2}}
 epochs: 5
 global_batch: 128
 lanes: 8

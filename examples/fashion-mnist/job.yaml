@@ -21,7 +21,7 @@ model:
   - dense: {units: 10, name: logits}
 loss: cross_entropy
 optimizer: {adam: {lr: 0.001}}
-schedule: {cosine: {warmup: 200}}
+schedule: {cosine: {warmup: 200, max_warmup: 0.2}}
 epochs: 5
 global_batch: 64
 lanes: 8

@@ -18,7 +18,7 @@ model:
 recipe: variational_autoencoder
 loss: binary_cross_entropy
 optimizer: {adam: {lr: 0.001}}
-schedule: {cosine: {warmup: 200}}
+schedule: {cosine: {warmup: 200, max_warmup: 0.2}}
 epochs: 20
 global_batch: 128
 lanes: 8

@@ -21,7 +21,7 @@ model:
   - dense: {units: 1, name: price}
 loss: mse
 optimizer: {adamw: {lr: 0.003, weight_decay: 0.05}}
-schedule: {cosine: {warmup: 100}}
+schedule: {cosine: {warmup: 100, max_warmup: 0.2}}
 epochs: 100
 global_batch: 128
 lanes: 8

@@ -21,7 +21,7 @@ model:
   - dense: {units: 10, name: logits}
 loss: cross_entropy
 optimizer: {adam: {lr: 0.002}}
-schedule: {cosine: {warmup: 100}}
+schedule: {cosine: {warmup: 100, max_warmup: 0.2}}
 epochs: 6
 global_batch: 128
 lanes: 8

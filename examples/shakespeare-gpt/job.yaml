@@ -19,7 +19,7 @@ model:
   - dense: {units: 67, name: next}
 loss: cross_entropy
 optimizer: {muon: {lr: 0.012, momentum: 0.8, beta1: 0.8, beta2: 0.95, weight_decay: 0.1, clip_norm: 1}}
-schedule: {cosine: {warmup: 60, hold: 0.6, end: 0.1}}
+schedule: {cosine: {warmup: 60, max_warmup: 0.2, hold: 0.6, end: 0.1}}
 epochs: 3
 global_batch: 16
 lanes: 8

@@ -12,7 +12,7 @@ model:
   - dense: {units: 67, name: next}
 loss: cross_entropy
 optimizer: {muon: {lr: 0.02, momentum: 0.8, beta1: 0.8, beta2: 0.95, clip_norm: 1}}
-schedule: {cosine: {warmup: 30, hold: 0.6}}
+schedule: {cosine: {warmup: 30, max_warmup: 0.2, hold: 0.6}}
 epochs: 2
 global_batch: 16
 lanes: 8

@@ -12,7 +12,7 @@ model:
   - dense: {units: 67, name: next}
 loss: cross_entropy
 optimizer: {adam: {lr: 0.005, clip_norm: 1}}
-schedule: {cosine: {warmup: 50}}
+schedule: {cosine: {warmup: 50, max_warmup: 0.2}}
 epochs: 3
 global_batch: 16
 lanes: 8

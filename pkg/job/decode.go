@@ -176,6 +176,7 @@ func (d *decoder) spec() *Spec {
 		Exact:          d.Text("arithmetic") != "fast",
 		ScoreAnswers:   d.Int("score_answers"),
 		Calibrate:      d.Bool("calibrate"),
+		CalibrateStart: d.Bool("calibrate_start"),
 		TuneThresholds: d.Bool("tune_thresholds"),
 		Workers: Workers{Min: workers.Int("min"), Max: workers.Int("max"), Prefer: workers.Int("prefer"), Records: workers.Int("records"),
 			Features: workers.Int("features"), Verify: workers.Float("verify"), Labels: d.labels(workers)},
@@ -184,8 +185,10 @@ func (d *decoder) spec() *Spec {
 	s.Net = nn.Spec{
 		Recipe: d.Node("recipe"), Groups: d.groups(), Loss: d.Node("loss"), Optimizer: d.optimizer(),
 		Schedule: d.Node("schedule"), Metrics: d.Nodes("metrics"), Seed: s.Seed, Lanes: s.Lanes, InTurns: s.Workers.Records > 0, Exact: s.Exact,
-		Outputs:      d.outputs(),
-		GradientBits: map[string]int{"int16": 16, "int8": 8, "int4": 4}[d.Text("gradients")],
+		Outputs:         d.outputs(),
+		MeanWeights:     d.Floats("mean_weights"),
+		BatchNormWindow: d.Float("batch_norm_window"),
+		GradientBits:    map[string]int{"int16": 16, "int8": 8, "int4": 4}[d.Text("gradients")],
 	}
 	switch d.Text("precision") {
 	case "int8":

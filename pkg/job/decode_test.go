@@ -122,7 +122,8 @@ func TestDecode(t *testing.T) {
 	got.Data = dataset.Spec{}
 	want := &Spec{
 		Name: "digits", Edition: 9, Seed: 1<<64 - 1, Priority: -3, Epochs: 5, Steps: 300, GlobalBatch: 128, Lanes: 6,
-		Workers: Workers{Min: 2, Max: 5, Features: 256, Verify: 0.01}, Checkpoint: Checkpoint{Every: 100, Keep: 2},
+		CalibrateStart: true,
+		Workers:        Workers{Min: 2, Max: 5, Features: 256, Verify: 0.01}, Checkpoint: Checkpoint{Every: 100, Keep: 2},
 		Net: nn.Spec{
 			Model: []nn.Node{
 				{Kind: "conv2d", Path: "model[0].conv2d", Fields: map[string]any{"filters": int64(8), "kernel": []any{int64(3), int64(3)}}},

@@ -35,6 +35,9 @@ func features() []feature {
 		{14, func(s *Spec) bool { return s.Data.Rules() >= int(rules.CleanedChats) }},
 		{14, hasFamily("mobilenetv3_", "efficientnet_", "convnext_")},
 		{15, hasSplitField("new_values")},
+		{15, hasField("mean_weights")},
+		{15, hasField("batch_norm_window")},
+		{15, hasField("calibrate_start")},
 	}
 }
 

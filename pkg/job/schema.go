@@ -83,6 +83,13 @@ func Schema() []nn.Field {
 		{Name: "outputs", Type: nn.TypeMappings, Fields: outputFields(),
 			Summary: "for a model with several outputs, gives each output its own target, loss and metrics. Use it instead of the top-level `loss` and " +
 				"`metrics`. Training minimizes the weighted sum of the outputs' mean losses"},
+		{Name: "mean_weights", Type: nn.TypeNumbers, Min: bound(0),
+			Summary: "for each output, the mean weight of a training record in the loss. lockstep measures it for a job with `data.weight` or " +
+				"`class_weights`, so that a weight means the same at any batch size. Decision thresholds then use the weights too. With `[0]`, each " +
+				"batch is divided by its own sum of weights, as in PyTorch"},
+		{Name: "batch_norm_window", Type: nn.TypeNumber, Default: 0.0, Min: bound(0), Max: bound(1),
+			Summary: "limits the running statistics of `batch_norm` to about this fraction of the steps so far, so that they fit the weights " +
+				"even after a few steps. lockstep sets it for jobs that train such a layer. With 0, only the layer's `momentum` counts, as in PyTorch"},
 		{Name: "optimizer", Type: nn.TypeOptimizer, Required: true, Summary: "the rule that updates the parameters from their gradients"},
 		{Name: "schedule", Type: nn.TypeSchedule, Summary: "how the learning rate changes during training. By default, it is constant"},
 		{Name: "local_steps", Type: nn.TypeMapping, Fields: graph.LocalStepsFields(),
@@ -96,6 +103,9 @@ func Schema() []nn.Field {
 		{Name: "calibrate", Type: nn.TypeBoolean, Default: false,
 			Summary: "calibrates the model after training. A classifier's probabilities are calibrated by temperature scaling, and the intervals of " +
 				"the `quantile` loss by conformal prediction"},
+		{Name: "calibrate_start", Type: nn.TypeBoolean, Default: true,
+			Summary: "lets `calibrate` scale the start model too, if early stopping keeps it because no epoch was better. lockstep turns this off, " +
+				"so that such a model predicts as before"},
 		{Name: "tune_thresholds", Type: nn.TypeBoolean,
 			Summary: "chooses the decision thresholds of a multi-label classifier after training, for the best `micro_f1` on the validation set. A job " +
 				"without that set uses a sample of its training records. This is the default for tables. Otherwise all thresholds are 0.5"},

@@ -60,6 +60,8 @@ type Spec struct {
 	Exact bool
 	// Calibrate enables the calibration of predicted quantiles or class probabilities after training.
 	Calibrate bool
+	// CalibrateStart is false if the start model must stay as it is when early stopping keeps it.
+	CalibrateStart bool
 	// TuneThresholds enables the choice of a multi-label classifier's decision thresholds after training.
 	TuneThresholds bool
 	// ScoreAnswers is the number of held-out records for which a language model generates answers after training, so

@@ -86,3 +86,20 @@ func TestContinuedClassifierStaysCalibrated(t *testing.T) {
 		t.Errorf("another loss inherits the calibration %+v", c)
 	}
 }
+
+func TestKeptStartModelIsNotCalibratedAgain(t *testing.T) {
+	t.Parallel()
+	job, test := overconfidentJob(t)
+	one := lockstep.Options{Workers: 1}
+	_, start := train(t, lockstep.Job{File: job}, one)
+	before := predictFile(t, open(t, start, model.Options{}), test)[0].Probability
+
+	// This learning rate ruins the model, so early stopping keeps the start.
+	ruinous := []string{"start.weights=" + start, "data.validation=validation.csv", "early_stop={patience: 1}", "optimizer={adam: 3}"}
+	for set, same := range map[string]bool{"seed=0": true, "calibrate_start=true": false} {
+		_, next := train(t, lockstep.Job{File: job, Set: append(ruinous, set)}, one)
+		if after := predictFile(t, open(t, next, model.Options{}), test)[0].Probability; (after == before) != same {
+			t.Errorf("%s: the probability was %v, and is %v", set, before, after)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/engine/graph"
 	"github.com/lockstep-ml/lockstep/internal/engine/layer"
 	"github.com/lockstep-ml/lockstep/internal/engine/objective"
 )
@@ -159,6 +160,19 @@ type ModelOutput struct {
 	// scale. It is set only for a custom loss that reads several quantities, and comes from the loss's "predicts"
 	// field. The output holds the first quantity for all targets, then the second quantity for all targets, and so on.
 	Predicts []string
+}
+
+// TrainsStatistics reports whether training updates the running statistics of a batch_norm layer.
+func (p *Plan) TrainsStatistics() bool {
+	return slices.ContainsFunc(p.g.Nodes, func(n graph.Node) bool { return n.Kind == "batch_norm" && n.Factor > 0 })
+}
+
+// ClassWeight returns the weight that a class has in the loss of the given output. It is 0 for an ignored class.
+func (p *Plan) ClassWeight(output, class int) float64 {
+	if l, ok := p.g.Heads[output].Objective.(objective.ClassWeigher); ok {
+		return float64(l.Weigh(int32(class)))
+	}
+	return 1
 }
 
 // Outputs describes the outputs of the model, at least one, in the order of the job.

@@ -89,6 +89,13 @@ type Spec struct {
 	// FlushState makes the optimizer store 0 instead of vanishingly small moments, which would slow down Intel's
 	// processors. See tensor.StateFloor.
 	FlushState bool
+	// MeanWeights holds, for each output, the mean weight of a training record in the loss, including the weight of its
+	// class. A batch's gradient is then divided by this number for each record, instead of by the batch's own weights.
+	// An output without a positive entry uses the batch's own weights, as PyTorch does.
+	MeanWeights []float64
+	// BatchNormWindow limits the running statistics of batch_norm to about this fraction of the updates so far, so that
+	// they follow the weights from the first update on. If it is 0, only the layer's momentum counts, as in PyTorch.
+	BatchNormWindow float64
 	// Prefix lists tokens with which many records of a causal language model begin, such as a system prompt. Training
 	// and evaluation then compute these tokens once per batch instead of once per record. Records that begin otherwise,
 	// or that have a loss on these tokens, are computed in full. The gradient changes only by rounding.
@@ -103,7 +110,7 @@ func (s *Spec) forGraph() graph.Spec {
 		StepsPerEpoch: s.StepsPerEpoch, Steps: s.Steps, Lanes: s.Lanes, GlobalBatch: s.GlobalBatch, GradientBits: s.GradientBits,
 		Tested: s.Tested, InTurns: s.InTurns, Exact: s.Exact, Int8: s.Int8 || s.Mixed, Mixed: s.Mixed,
 		Int8OnlyInTraining: s.Int8OnlyInTraining, OutlierChannels: s.OutlierChannels, SkipUnreadPositions: s.SkipUnreadPositions,
-		Int8Taps: s.Int8Taps, FlushState: s.FlushState, Prefix: s.Prefix}
+		Int8Taps: s.Int8Taps, FlushState: s.FlushState, MeanWeights: s.MeanWeights, BatchNormWindow: s.BatchNormWindow, Prefix: s.Prefix}
 }
 
 // MetricNames returns the names of the job's metrics. If a metric appears more than once, its name includes the setting

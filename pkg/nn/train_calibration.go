@@ -36,5 +36,5 @@ func (c *calibration) measure(b *Batch) error {
 // smoothing window is at most a twentieth of the window of the weight average, and at most a quarter of the updates so
 // far.
 func (c *calibration) commit(t int) {
-	c.layers.Run(max(20*(1-c.exec.run.Plan.Nets[0].Training.EMA), 4/float64(t)))
+	c.layers.Run(t, max(20*(1-c.exec.run.Plan.Nets[0].Training.EMA), 4/float64(t)))
 }

@@ -111,7 +111,7 @@ func (t *Trainer) Apply() (Outcome, error) {
 	p, s := t.plan, t.stats
 	factor := t.rateFactor(int(t.opt.Updates[0])) * t.monitor.Slowdown()
 	t.opt.Apply(factor)
-	t.layers.Run(0)
+	t.layers.Run(int(t.opt.Updates[0]), 1)
 	if t.calibration != nil {
 		t.calibration.commit(int(t.opt.Updates[0]))
 	}

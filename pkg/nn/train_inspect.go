@@ -38,7 +38,7 @@ func (t *Trainer) Inspect(b *Batch) (in Inspection, err error) {
 			return in, err
 		}
 	}
-	t.layers.Run(0)
+	t.layers.Run(int(t.opt.Updates[0])+1, 1)
 	in.Gradients, in.Loss = t.meanGradients(), t.minimized(&t.stats.Accumulator)
 	for j, buffer := range t.plan.g.Buffers {
 		in.Buffers = append(in.Buffers, Tensor{Name: buffer.FullName, Shape: slices.Clone(buffer.Shape), F32: slices.Clone(t.params.Buffers[j])})

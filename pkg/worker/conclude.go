@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/engine/metric"
@@ -86,9 +87,11 @@ func exactResult(loss float64, metrics []float64, err error) (exactFloat, []exac
 }
 
 // fitTemperature fits the temperature that calibrates the finished classifier. It returns nil if the job does not use
-// temperature scaling.
+// temperature scaling, or if it keeps its start model as it is.
 func (g *generation) fitTemperature(sum heldout.Sum) (t *heldout.Temperature, err error) {
-	if g.task.temperature != nil {
+	isKept := func(r epochResult) bool { return r.Kept }
+	keepsStart := g.replica.initial != nil && g.replica.initial.Kept && !slices.ContainsFunc(g.replica.history, isKept)
+	if g.task.temperature != nil && (g.task.calibratesStart || !keepsStart) {
 		// Extend the watchdog's timeout. Fitting the temperature may read the start weights and estimate the model's
 		// error rate from training records, and neither reports progress.
 		defer g.reporter.work.allow(time.Minute + blobstore.ReadTime(2*g.task.modelBytes))()

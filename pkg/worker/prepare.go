@@ -107,6 +107,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		return w.disk.SaveOptimizer(a.JobId, tensorsOf(slots))
 	}
 	t.sample, t.models, t.temperature = data.train.measured().open, w.modelsOf(j), temperatureOf(j)
+	t.calibratesStart = j.Spec.CalibrateStart
 	if j.Spec.TuneThresholds {
 		t.thresholds, t.labels = heldOutJob(j).Thresholds, heldout.Labels(j.Spec, j.Train.Manifest)
 	}

@@ -182,6 +182,8 @@ type task struct {
 	study func(heldout.Sum) (*heldout.Result, error)
 	// temperature fits the temperature that calibrates a classifier. It is nil if the job does not calibrate its model.
 	temperature func(heldout.Sum) (*heldout.Temperature, error)
+	// calibratesStart is false if the start model gets no temperature when early stopping keeps it.
+	calibratesStart bool
 	// thresholds chooses the decision thresholds of a multi-label classifier, whose labels are listed in labels. It is
 	// nil if the job does not tune its thresholds.
 	thresholds func(heldout.Sum) (*heldout.LabelThresholds, error)

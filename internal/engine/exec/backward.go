@@ -88,7 +88,7 @@ func (e *Executor) scaleOutputs(b *record.Batch) error {
 	for i, lane := range b.Lanes {
 		e.Part.cut(e.Plan, b, i, i+1)
 		for j := range heads {
-			graph.PutFloat(k.counts, lane*len(heads)+j, e.countTerms(&heads[j]))
+			graph.PutFloat(k.counts, lane*len(heads)+j, e.countTerms(j))
 		}
 	}
 	if k.Share != nil && e.Plan.Local.Steps == 0 {

@@ -148,10 +148,14 @@ func (e *Executor) rowWeights(h *graph.Head, mask []float32) []float32 {
 	return weights
 }
 
-// countTerms returns the weighted number of terms in the loss of model output h, which is the divisor for the mean
+// countTerms returns the weighted number of terms in the loss of model output i, which is the divisor for the mean
 // loss. It counts the records that are currently being computed. It reads only the targets, so it needs no forward
 // pass.
-func (e *Executor) countTerms(h *graph.Head) (sum float64) {
+func (e *Executor) countTerms(i int) (sum float64) {
+	if expected := e.Plan.ExpectedTerms(i, float64(e.Part.Batch.Len())); expected > 0 {
+		return expected
+	}
+	h := &e.Plan.Heads[i]
 	y := e.Part.Targets[h.Column]
 	weigher, byClass := h.Objective.(objective.ClassWeigher)
 	for r, w := range e.rowWeights(h, y.Mask) {

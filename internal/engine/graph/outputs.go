@@ -93,3 +93,16 @@ func (p *Plan) Terms(h *Head) float64 {
 	}
 	return float64(h.Objective.Count())
 }
+
+// ExpectedTerms returns the weighted number of terms that the loss of output i has on average in a batch with the given
+// number of records. It returns 0 if the job does not state the output's mean weight.
+//
+// This is the right divisor for the gradient of a weighted loss. Dividing by a batch's own weights would scale down
+// exactly those batches that contain a heavy record, so rare and heavy records would get less than their weight.
+func (p *Plan) ExpectedTerms(i int, records float64) float64 {
+	if i >= len(p.Spec.MeanWeights) || p.HasRawLoss() {
+		return 0
+	}
+	h := &p.Heads[i]
+	return records * p.Spec.MeanWeights[i] * float64(h.Objective.Rows()) * p.Terms(h)
+}

@@ -25,6 +25,8 @@ type Spec struct {
 	Int8OnlyInTraining, Int8Taps         bool
 	OutlierChannels, SkipUnreadPositions bool
 	FlushState                           bool
+	MeanWeights                          []float64
+	BatchNormWindow                      float64
 	Prefix                               []int32
 }
 

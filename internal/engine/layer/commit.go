@@ -18,8 +18,9 @@ type CommitView struct {
 	// Own selects the tensors of this layer among the buffers of the whole model. It holds indices into the field
 	// Buffers.
 	Own []int
-	// MaxMomentum caps the weight that this step gets in running statistics. 0 means no cap.
-	MaxMomentum float64
+	// MinMomentum and MaxMomentum bound the weight that this step gets in running statistics. If they conflict,
+	// MinMomentum wins.
+	MinMomentum, MaxMomentum float64
 }
 
 // NewCommitPass returns a CommitPass that is backed by v.
@@ -37,10 +38,7 @@ func (c *CommitPass) Words(lane int) []int32 { return c.v.Words[lane*c.v.Stride:
 // Buffer returns the layer's i-th untrained tensor, such as a running mean, in the order of Fitted.Buffers.
 func (c *CommitPass) Buffer(i int) []float32 { return c.v.Buffers[c.v.Own[i]] }
 
-// momentum returns the weight of this step in running statistics: the layer's own setting, capped at MaxMomentum.
+// momentum returns the weight of this step in running statistics, given the layer's own setting.
 func (c *CommitPass) momentum(own float64) float64 {
-	if c.v.MaxMomentum > 0 {
-		return min(own, c.v.MaxMomentum)
-	}
-	return own
+	return max(min(own, c.v.MaxMomentum), c.v.MinMomentum)
 }

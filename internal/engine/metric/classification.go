@@ -56,7 +56,11 @@ func (t TopK) Add(stats []float64, b *Batch, from, to int) {
 
 // Counts holds three weighted row counts for one class: the rows that belong to the class, the rows that are predicted
 // as the class, and the rows for which both is true.
-type Counts struct{ Actual, Predicted, Correct float64 }
+type Counts struct {
+	Actual    float64 `json:"actual"`
+	Predicted float64 `json:"predicted"`
+	Correct   float64 `json:"correct"`
+}
 
 // Precision returns the fraction of predictions of the class that are correct. It is NaN if the class is never
 // predicted.

@@ -257,11 +257,13 @@ func (g *Gradient) net(j int) int { return g.Plan.Nodes[g.Plan.Params[j].Node].N
 // Average sets the factor that turns the gradient sums of network n into means. The factor is usually 1 divided by the
 // number of terms in the network's loss, counted over all lanes.
 func (g *Gradient) Average(n int, s *Stats) {
-	switch {
+	switch expected := g.Plan.ExpectedTerms(n, s.Total[0]); {
 	// No division is needed. Either the backward pass has already divided each of several losses by its own count, or
 	// the job minimizes a sum.
 	case g.Plan.MultiOutput(), g.Plan.SumsLoss():
 		g.meanFactor[n] = 1
+	case expected > 0:
+		g.meanFactor[n] = 1 / expected
 	case s.Terms(n) > 0:
 		g.meanFactor[n] = 1 / s.Terms(n)
 	// A custom loss is normalized by a sum of divisors, which may be 0 even though the loss is not. Leave the gradient

@@ -19,7 +19,7 @@ import (
 // remainingStepFields lists the job fields whose change might affect only the remaining steps. sameSteps decides
 // whether a particular change does.
 func remainingStepFields() []string {
-	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate", "tune_thresholds", "score_answers"}
+	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate", "calibrate_start", "tune_thresholds", "score_answers"}
 }
 
 // otherFields returns an error if two jobs differ in a field that affects every training step. Such a change would

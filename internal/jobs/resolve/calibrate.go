@@ -19,12 +19,17 @@ func (r *resolver) calibrate(context.Context) (*job.Spec, error) {
 		d.Because("tune_thresholds", "a threshold of 0.5 misses most labels that are rare or hard to predict")
 	}
 
-	if len(r.spec.Pretrained) == 0 {
-		return d.Apply()
+	calibrates := d.Calibrate
+	if len(d.Pretrained) > 0 && !d.Has("calibrate") {
+		p := d.Pretrained[0]
+		calibrates = p.Path == "model[0].pretrained" && p.Last && p.Output == pretrained.Head && d.MinimizesLogLoss() && r.ungrouped.CanScale
 	}
-	p := r.spec.Pretrained[0]
-	if p.Path == "model[0].pretrained" && p.Last && p.Output == pretrained.Head && d.MinimizesLogLoss() && r.ungrouped.CanScale {
+	if calibrates {
 		d.Set("calibrate", true)
+	}
+	if calibrates && d.Start.Weights != "" && d.Net.EarlyStop != nil && objective.BaseLoss(d.Net.Loss) != "quantile" {
+		d.Set("calibrate_start", false)
+		d.Because("calibrate_start", "if no epoch is better than the start model, that model stays as it is")
 	}
 	return d.Apply()
 }

@@ -51,6 +51,7 @@ func allJobs(t *testing.T) map[string]string {
 		"cifar10-resnet20": photos,
 		"clothes":          photos,
 		"clothes-resnet18": photos,
+		"digits":           {"schedule.cosine.max_warmup=0.2"}, // The job is written for more records.
 		"reviews":          {"data.train=reviews.csv", "data.test=reviews.csv"},
 		"tool-calls":       {"data.template=null"},
 	}

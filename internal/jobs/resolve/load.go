@@ -31,13 +31,16 @@ func (r *resolver) load(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 
-	err = r.runOnData(ctx, read, []stage{
+	steps := []stage{
 		{(*resolver).restoreEdition, defaults.Default, "the release that resolved the job chose it"},
 		{(*resolver).balance, defaults.Default, "balanced: the inverse of each class's frequency in the training set"},
 		{(*resolver).sharedPrefix, defaults.Default, "the training records begin with these tokens"},
 		{(*resolver).plan, defaults.Plan, "reaches the quality of the one-machine job soonest on the machines of scale"},
-	})
-	if err != nil {
+	}
+	if len(BalancedWeights(r.spec)) > 0 {
+		steps = append(steps, stage{(*resolver).meanWeights, defaults.Default, "balanced weights need it"})
+	}
+	if err := r.runOnData(ctx, read, steps); err != nil {
 		return nil, err
 	}
 

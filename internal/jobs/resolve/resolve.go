@@ -58,7 +58,7 @@ func stages() (completing, pinning, reading, splitting, training []stage) {
 	byContent := stage{(*resolver).splitByContent, defaults.Default, "a job that continues the model can then find records that it has not seen"}
 	splitting = []stage{
 		byContent,
-		{(*resolver).validation, defaults.Default, "early stopping must not choose by the test set"},
+		{(*resolver).validation, defaults.Default, "early stopping and the plateau schedule must not decide by the test set"},
 		byContent, // The validation set may be the only one that is drawn at random.
 		{(*resolver).separateRows, defaults.Default, "the held-out rows must be new to the model"},
 		{(*resolver).holdOutUnseen, defaults.StartModel, "the held-out records must be new to the model"},
@@ -82,6 +82,9 @@ func stages() (completing, pinning, reading, splitting, training []stage) {
 		{(*resolver).sharedPrefix, defaults.Default, "the training records begin with these tokens, and computing them once saves time"},
 		{(*resolver).plan, defaults.Plan, "reaches the quality of the one-machine job soonest on the machines of scale"},
 		edition, // Check the version of the numerics again: a larger batch for the cluster may let more layers be quantized.
+		{(*resolver).meanWeights, defaults.Default, "measured on the training set, so that weights mean the same at any batch size"},
+		{(*resolver).batchNormWindow, defaults.Default, "the running statistics must fit the weights even after a few steps"},
+		{(*resolver).warmup, defaults.Default, "the warm-up of the start model would outlast this training"},
 	}
 	return completing, pinning, reading, splitting, training
 }
@@ -330,7 +333,7 @@ func (r *resolver) result(ctx context.Context, read reading) (_ *Result, err err
 // NeedsData reports whether a job that has been through [Complete] and [Pin] may still lack settings that can only be
 // chosen by reading its data.
 func NeedsData(spec *job.Spec) bool {
-	return len(spec.Pretrained) > 0 || spec.Scale != nil || leavesMuonOpen(spec) || stopsWithoutValidation(spec) || leavesPrecisionOpen(spec) ||
+	return len(spec.Pretrained) > 0 || spec.Scale != nil || leavesMuonOpen(spec) || lacksValidation(spec) || leavesPrecisionOpen(spec) ||
 		len(BalancedWeights(spec)) > 0
 }
 

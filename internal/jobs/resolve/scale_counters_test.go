@@ -24,7 +24,7 @@ func counterRules() map[string]string {
 		"average the noise of steps, and stay unless scale_rate.go lowers them": "optimizer.beta1 optimizer.beta2 optimizer.momentum optimizer.rho " +
 			"groups.beta1 groups.beta2 groups.momentum schedule.momentum",
 		"follow the learning rate":      "optimizer.weight_decay optimizer.l1",
-		"are fractions of the training": "schedule.hold schedule.peak schedule.max_warmup schedule.at schedule.length",
+		"are fractions of the training": "job.batch_norm_window schedule.hold schedule.peak schedule.max_warmup schedule.at schedule.length",
 		"change no result":              "checkpoint.every workers.verify workers.features",
 		"describe the data":             "job.draws format.stride start.epoch",
 		"count nothing": "optimizer.epsilon optimizer.clip_norm optimizer.clip_value optimizer.max_norm optimizer.adamw_lr_factor optimizer.initial " +

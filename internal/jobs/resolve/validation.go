@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// Early stopping and hyperparameter searches choose the model with the best score on some records. That score is too
-// optimistic, so those records must not be reported as a test set. This file gives such jobs a validation set.
+// Early stopping, the plateau schedule and hyperparameter searches decide by the score on some records. That score is
+// then too optimistic, so those records must not be reported as a test set. This file gives such jobs a validation set.
 
 // SearchValidations is like validations, but returns each way as a list of overrides for the job of a search. Even a
 // job that was resolved long ago gets a validation set, because the trials of a search are new jobs.
@@ -56,14 +56,14 @@ func validations(spec *job.Spec, records int64) (ways [][]job.Setting) {
 	return ways
 }
 
-// stopsWithoutValidation reports whether a job has early stopping, and still needs a validation set for it.
-func stopsWithoutValidation(spec *job.Spec) bool {
-	return spec.Net.EarlyStop != nil && spec.Data.Validation.IsZero()
+// lacksValidation reports whether a job has early stopping or the plateau schedule, and still needs a validation set.
+func lacksValidation(spec *job.Spec) bool {
+	return (spec.Net.EarlyStop != nil || spec.Net.Schedule.Kind == "plateau") && spec.Data.Validation.IsZero()
 }
 
-// validation gives a validation set to a job with early stopping that has none.
+// validation gives a validation set to a job that needs one and has none.
 func (r *resolver) validation(ctx context.Context) (*job.Spec, error) {
-	if !stopsWithoutValidation(r.spec) {
+	if !lacksValidation(r.spec) {
 		return r.spec, nil
 	}
 	data, err := ReadData(ctx, r.spec, r.root)
@@ -82,7 +82,11 @@ func (r *resolver) validation(ctx context.Context) (*job.Spec, error) {
 		}
 
 		if d.Data.Test != r.spec.Data.Test {
-			d.Note("early_stop needs a validation set, and no training records can be spared, so the test set is used and reported as validation")
+			setting := "early_stop"
+			if d.Net.EarlyStop == nil {
+				setting = "the plateau schedule"
+			}
+			d.Note(setting + " needs a validation set, and no training records can be spared, so the test set is used and reported as validation")
 		}
 		return d.Spec, nil
 	}

@@ -116,10 +116,14 @@ func thresholdLines(t *heldout.Threshold) []string {
 	if t.Test != nil {
 		split, f = "test", *t.Test
 	}
+	precision, recall := display.Number(f.Precision()), display.Number(f.Recall())
+	scores := fmt.Sprintf("precision %s (%d of %d), recall %s (%d of %d)", precision, f.Correct, f.Predicted, recall, f.Correct, f.Actual)
+	if f.Weights.Actual+f.Weights.Predicted > 0 {
+		scores = fmt.Sprintf("precision %s, recall %s, both with the weights of the rows", precision, recall)
+	}
 	return []string{
 		fmt.Sprintf("threshold %v for %q has the best F1 on the validation data; predict --threshold auto uses it", t.Probability, t.Class),
-		fmt.Sprintf("at that threshold: %s precision %s (%d of %d), recall %s (%d of %d)",
-			split, display.Number(f.Precision()), f.Correct, f.Predicted, display.Number(f.Recall()), f.Correct, f.Actual),
+		"at that threshold: " + split + " " + scores,
 	}
 }
 

@@ -114,6 +114,12 @@ type Output struct {
 	Size, Columns, Scaled int
 }
 
+// WeighsRows reports whether the job's decision thresholds count each row by its weight. Jobs that were resolved
+// without mean_weights count all rows equally.
+func (j *Job) WeighsRows() bool {
+	return j.Spec.Has("data.weight") && j.Spec.Has("mean_weights")
+}
+
 // Output describes the job's single output. It returns nil if the job has several outputs, no target for its output, or
 // no held-out records.
 func (j *Job) Output() *Output {

@@ -67,8 +67,7 @@ const (
 )
 
 // Thresholds chooses the decision thresholds of a multi-label classifier. It uses the validation set or, if the job has
-// none, a sample of the training records. It returns nil for other jobs. All records count equally, even if the job
-// weights its rows with data.weight.
+// none, a sample of the training records. It returns nil for other jobs.
 func (j *Job) Thresholds(sum Sum) (*LabelThresholds, error) {
 	labels, o := Labels(j.Spec, j.Train), j.output()
 	if labels == nil || o == nil {
@@ -84,10 +83,26 @@ func (j *Job) Thresholds(sum Sum) (*LabelThresholds, error) {
 	if o.Kind != "sigmoid" {
 		edges = metric.Cutoffs(edges...)
 	}
+	scale := 0.0 // converts the weight of a row to the units of the histogram; 0 if all rows count equally
 	accumulator := o.Accumulator(data, h.words, func(b *nn.Batch, row int, out []float32) {
-		h.add(edges, out, b.Target(o.Index).F32[row*len(labels):])
+		units := int32(1)
+		if scale > 0 {
+			units = int32(math.Round(scale * float64(b.Weights[row])))
+		}
+		h.add(edges, out, b.Target(o.Index).F32[row*len(labels):], units)
 	})
 	accumulator.Steps = min((thresholdSample-1)/j.Spec.GlobalBatch+1, j.Sampler.StepsPerEpoch(), j.Steps)
+	if j.WeighsRows() {
+		total, squares, err := sumWeights(*accumulator, sum)
+		if err != nil {
+			return nil, err
+		}
+		// Rows of unequal weight are as much evidence as total²/squares rows of equal weight (Kish's effective sample size).
+		if total > 0 {
+			scale = (1 << 30) / total
+			h.unit = scale * squares / total
+		}
+	}
 	if err := sum(accumulator); err != nil {
 		return nil, err
 	}
@@ -97,31 +112,56 @@ func (j *Job) Thresholds(sum Sum) (*LabelThresholds, error) {
 	return t, nil
 }
 
+// sumWeights estimates the sum of the weights of an accumulator's records, and the sum of their squares, without running
+// the network. Workers can add only integers exactly, so it counts the weights by their leading bits. That rounds each
+// weight down by less than an eighth.
+func sumWeights(a Accumulator, sum Sum) (total, squares float64, err error) {
+	const dropped = 20 // of the 23 bits of the mantissa
+	counts := make([]int32, 1<<(32-dropped))
+	a.Words = counts
+	a.Add = func(b *nn.Batch, _ Predict) error {
+		for _, w := range b.Weights[:len(b.Records)] {
+			counts[math.Float32bits(w)>>dropped]++
+		}
+		return nil
+	}
+	err = sum(&a)
+
+	for bits, n := range counts {
+		if w := float64(Float(int32(bits << dropped))); n > 0 {
+			total += float64(float64(n) * w)
+			squares += float64(float64(n) * w * w)
+		}
+	}
+	return total, squares, err
+}
+
 // labelHistogram counts the predicted probabilities of each label. Its size does not depend on the number of records.
 type labelHistogram struct {
 	candidates []float64 // the thresholds to choose from, in ascending order
 	// words has the shape (labels, candidates, 2). A record is counted at the highest candidate that its probability
 	// exceeds. The first word counts all such records, and the second counts those that have the label.
 	words []int32
+	unit  float64 // the amount in words that counts as one record
 }
 
 func newLabelHistogram(labels int) *labelHistogram {
 	const steps = 1000
-	h := &labelHistogram{words: make([]int32, 2*labels*steps)}
+	h := &labelHistogram{words: make([]int32, 2*labels*steps), unit: 1}
 	for i := range steps { // The candidate 0 collects the remaining records, and is never chosen.
 		h.candidates = append(h.candidates, float64(i)/steps)
 	}
 	return h
 }
 
-// add counts one record. edges holds the candidates in the units of the outputs.
-func (h *labelHistogram) add(edges []float64, outputs, targets []float32) {
+// add counts one record, whose weight is the last argument. edges holds the candidates in the units of the outputs.
+func (h *labelHistogram) add(edges []float64, outputs, targets []float32, weight int32) {
 	for label, y := range outputs {
 		exceeded, _ := slices.BinarySearch(edges, float64(y)) // NaN exceeds no candidate.
 		words := h.words[2*(label*len(edges)+max(exceeded-1, 0)):]
-		words[0]++
+		words[0] += weight
 		if targets[label] > 0.5 {
-			words[1]++
+			words[1] += weight
 		}
 	}
 }
@@ -132,8 +172,8 @@ func (h *labelHistogram) counts(label int) []metric.Counts {
 	var above metric.Counts
 	for i := len(all) - 1; i >= 0; i-- {
 		words := h.words[2*(label*len(all)+i):]
-		above.Predicted += float64(words[0])
-		above.Correct += float64(words[1])
+		above.Predicted += float64(words[0]) / h.unit
+		above.Correct += float64(words[1]) / h.unit
 		all[i] = above
 	}
 	for i := range all {

@@ -28,7 +28,7 @@ func labelled(seed uint64, records, labels int, predict func(label int, p float6
 func chooseFor(outputs, targets [][]float32) (t *LabelThresholds, names []string) {
 	h := newLabelHistogram(len(outputs[0]))
 	for i := range outputs {
-		h.add(h.candidates, outputs[i], targets[i])
+		h.add(h.candidates, outputs[i], targets[i], 1)
 	}
 	for label := range outputs[0] {
 		names = append(names, fmt.Sprint(label))

@@ -1,6 +1,11 @@
 package heldout
 
-import "github.com/lockstep-ml/lockstep/internal/task/anomaly/detector"
+import (
+	"cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/engine/metric"
+	"github.com/lockstep-ml/lockstep/internal/task/anomaly/detector"
+)
 
 // Result holds the calibrations and other results that a job has computed from its held-out records after training.
 type Result struct {
@@ -46,13 +51,20 @@ type Flagged struct {
 	Actual    int `json:"actual"`
 	Predicted int `json:"predicted"`
 	Correct   int `json:"correct"`
+	// Weights holds the total weights of the same records. It is zero unless the job weights its rows.
+	Weights metric.Counts `json:"weights,omitzero"`
 }
 
-// Precision returns the fraction of the predicted positives that are true positives, or 0 if there are none.
-func (f Flagged) Precision() float64 { return float64(f.Correct) / float64(max(f.Predicted, 1)) }
+// counts returns the total weights of the records or, if they have none, their numbers.
+func (f Flagged) counts() metric.Counts {
+	return cmp.Or(f.Weights, metric.Counts{Actual: float64(f.Actual), Predicted: float64(f.Predicted), Correct: float64(f.Correct)})
+}
 
-// Recall returns the fraction of the actual positives that are predicted as positive, or 0 if there are none.
-func (f Flagged) Recall() float64 { return float64(f.Correct) / float64(max(f.Actual, 1)) }
+// Precision returns the weighted fraction of the predicted positives that are true positives, or 0 if there are none.
+func (f Flagged) Precision() float64 { return f.counts().Correct / cmp.Or(f.counts().Predicted, 1) }
+
+// Recall returns the weighted fraction of the actual positives that are predicted as positive, or 0 if there are none.
+func (f Flagged) Recall() float64 { return f.counts().Correct / cmp.Or(f.counts().Actual, 1) }
 
 // Errors holds the errors of the forecasts of one column of one series, in the units of the data.
 type Errors struct {

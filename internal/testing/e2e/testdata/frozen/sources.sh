@@ -297,3 +297,8 @@ short resolved-implied-edition "data: {$numbers, target: c1, $held}" "$mlp" 'los
 # update by their sign then differs.
 freeze flushed-moments "data: {$numbers, target: c1, $held}" 'model: [{dense: 16}, relu, {dense: 16}, relu, dense]' 'loss: mse' \
 	'optimizer: {lion: {lr: 0.1, beta1: 0.01, beta2: 0.01}}' 'global_batch: 4' 'lanes: 2' 'steps: 60'
+
+# Release 0.13 divides a weighted loss by the mean weight, and limits the window of the running statistics.
+short mean-weights "data: {$flats, train: flats.csv, target: sold, missing: mean, weight: rent, $held, validation: {fraction: 0.2}}" \
+	'model: [{dense: 24}, batch_norm, relu, dense]' 'optimizer: {adam: {ema: 0.5}}' 'loss: {cross_entropy: {class_weights: balanced}}'
+freeze weighted-labels 'data: {train: flats.xlsx, target: extras, weight: rent}' 'model: auto' 'epochs: 2'
