@@ -107,10 +107,9 @@ func (k Kind) isObject(head string, object map[string]json.RawMessage) bool {
 		fields := slices.Collect(maps.Keys(object))
 		return slices.ContainsFunc(fields, isPlace) && slices.Contains(fields, "target") && slices.Contains(fields, "predicted")
 	}
-	// A prediction begins with the number of its record, and one of a forecast with its series, its time or its step.
-	_, isNumbered := object["record"]
-	_, isStep := object["step"]
-	return isNumbered && (strings.HasPrefix(head, `{"record":`) || isStep) && strings.Trim(string(object["record"]), "0123456789") == ""
+	// A prediction begins with the number of its record.
+	number, isNumbered := object["record"]
+	return isNumbered && strings.HasPrefix(head, `{"record":`) && strings.Trim(string(number), "0123456789") == ""
 }
 
 // isTable reports whether a table with these columns and this first row is of this kind. The row may be nil.
@@ -122,10 +121,20 @@ func (k Kind) isTable(columns, row []string) bool {
 		return isPlace(columns[0]) && slices.Contains(columns, "target") && slices.Contains(columns, "predicted")
 	}
 
-	// Predictions say where their record or their step of a forecast is, and have a column for the record's error. In a
+	// Predictions say where their record or their step of a forecast is, and end with a column for the record's error. In a
 	// user's table, a column of that name would hold a number or a flag, and not a sentence or nothing.
-	failure := slices.Index(columns, "error")
-	if failure < 0 || !isPlace(columns[0]) && !slices.Contains(columns, "step") {
+	if !isPlace(columns[0]) && !slices.Contains(columns, "step") {
+		return false
+	}
+	// A forecast adds the suffix _2 to a repeated name. The prediction for a window has its step after the error.
+	failure := len(columns) - 1
+	switch strings.TrimSuffix(columns[failure], "_2") {
+	case "error":
+	case "step":
+		if failure = slices.Index(columns, "error"); failure < 0 || !isPlace(columns[0]) {
+			return false
+		}
+	default:
 		return false
 	}
 	return failure >= len(row) || row[failure] == "" || strings.Contains(row[failure], " ")
