@@ -174,3 +174,31 @@ func TestSampleKeepsSmallGroupsWholeAndThinsLargeOnes(t *testing.T) {
 		}
 	}
 }
+
+func TestTrainingOnASampleIsShortButLongEnough(t *testing.T) {
+	// The first training has about 500 steps in an epoch, and the sample has 45.
+	for _, c := range []struct {
+		length   []string
+		min, max int
+	}{
+		{[]string{"epochs=2"}, 380, 480},
+		{[]string{"epochs=20"}, 850, 950},
+		{[]string{"steps=5000"}, 400, 550},
+		{[]string{"steps=100"}, 100, 100},
+	} {
+		overrides := append(c.length, "global_batch=8", "lanes=1", "data.test.fraction=0.005", "data.validation.fraction=0.005")
+		j, err := resolveTable(t, t.TempDir(), automaticTable, "p,a,y", scoresOf(1000, 4, "P%d"), overrides...)
+		noError(t, err)
+		spec, err := j.TestingNewValues(&prepare.NewValues{Column: "p", Sample: 500}, 1, 5)
+		noError(t, err)
+		second, err := prepare.New(t.Context(), spec, j.Root)
+		noError(t, err)
+
+		if steps, _ := second.Length(); steps < c.min || steps > c.max {
+			t.Errorf("%s: the second training has %d steps, want %d to %d", c.length, steps, c.min, c.max)
+		}
+		if n := len(valuesBySplit(t, second, "p")[shard.Validation]); n < 30 {
+			t.Errorf("%s: the sample has only %d validation rows", c.length, n)
+		}
+	}
+}
