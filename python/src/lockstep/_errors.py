@@ -18,7 +18,7 @@ class Error(Exception):
 
 
 class InvalidJob(Error, ValueError):
-    """The job or its data has mistakes, which the message lists. Nothing was queued."""
+    """The job or its data has mistakes, which the message lists. Nothing was queued, unless lockstep.torch.fit finds them as it trains."""
 
 
 class NotFound(Error, LookupError):

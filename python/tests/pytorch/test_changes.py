@@ -3,7 +3,7 @@
 import random
 import re
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial, reduce
 from types import SimpleNamespace
 from typing import Any
@@ -130,10 +130,30 @@ def test_what_shows_only_at_the_end_keeps_the_weights() -> None:
     script, plain = Script(), Script()
     with pytest.raises(lockstep.Error, match="(?s)before step 12.*phase.gentle") as error:
         script.fit(step=staged(script, lambda loss: bool(loss < 1)))
+    plain.fit()
     assert script.module.weight.equal(plain.module.weight)
 
-    plain.fit()
-    lockstep.torch.load(script.module, re.findall(r"module, '(.*)'", str(error.value))[0])
+    lockstep.torch.load(loaded := Script().module, re.findall(r"module, '(.*)'", str(error.value))[0])
+    assert loaded.weight.equal(plain.module.weight)
+
+
+def test_a_refusal_of_a_further_job_keeps_the_weights() -> None:
+    script, plain = Script(), Script()
+    with refused("maximize"):
+        script.fit(on_epoch=lambda epoch: script.optimizer.param_groups[0].update(maximize=epoch.number == 2))
+    plain.fit(epochs=2)
+    assert script.module.weight.equal(plain.module.weight)
+
+
+def test_a_refusal_of_a_late_batch_keeps_the_weights() -> None:
+    def batches() -> Iterator[Batch]:
+        yield from [(X, Y)] * 40
+        yield X[..., None], Y
+
+    script, plain = Script(), Script()
+    with refused("different number of axes"):
+        script.fit(data=batches(), epochs=None, steps=50)
+    plain.fit(data=batches(), epochs=None, steps=40)
     assert script.module.weight.equal(plain.module.weight)
 
 

@@ -241,8 +241,10 @@ def test_a_late_misfit_is_the_first_batch_of_the_next_job(late: tuple[Tensor, Te
 
 @pytest.mark.parametrize(("late", "message"), [([(X[:4], Y.float())], "different dtype"), ([], "ended after 40 steps")])
 def test_late_errors(late: list[Any], message: str) -> None:
-    with fed(iter([(X[:4], Y)] * 40 + late), steps=50) as program, pytest.raises(lockstep.InvalidJob, match=message):
-        program.ask(50, 0)
+    with fed(iter([(X[:4], Y)] * 40 + late), steps=50) as program:
+        assert program.ask(50, 0)[40:] == ["end 40"]
+        assert program.feeder.goes_on(40)
+        assert message in str(program.feeder.refusal)
 
 
 def test_late_padding_and_changed_constants_are_checked_once() -> None:

@@ -19,7 +19,7 @@ import numpy as np
 from torch import nn
 from torch.optim.lr_scheduler import LRScheduler
 
-from lockstep._errors import Error
+from lockstep._errors import InvalidJob
 from lockstep._model import Model
 from lockstep._progress import say
 from lockstep._train import Hooks, Logger
@@ -340,19 +340,21 @@ class Epochs:
             switched = [f"requires_grad of {name}" for name, x in self._tensors.items() if x.requires_grad != self._trained[name]]
             what = "the training data" if line is None else next(iter(switched), "a value that the loss reads")
             cause = f"the script has changed {what} before step {self._start + step}, but the job has continued without that change"
+            self._load(file, step)
+            self._schedule.advance(step)
             self._stop(f"{cause}; keep that value constant, or set it in {in_callback()}{line or ''}", step, file)
         return records
 
     def _stop(self, message: str, step: int, weights: File) -> NoReturn:
-        """Raise an error, and keep the weights in a new file."""
+        """Refuse to go on. The module has the weights, and a new file keeps them in case the error ends the script."""
         step += self._start
         for folder in (Path.cwd(), None):
             with suppress(OSError):
                 prefix = f"{self._job.name()}-step-{step}-"
                 with tempfile.NamedTemporaryFile(prefix=prefix, suffix=".safetensors", dir=folder, delete=False) as kept, weights.path.open("rb") as file:
                     shutil.copyfileobj(file, kept)
-                raise Error(f"{message}\n  lockstep.torch.load(module, {kept.name!r}) loads the weights after step {step}") from None
-        raise Error(message) from None
+                raise InvalidJob(f"{message}\n  lockstep.torch.load(module, {kept.name!r}) loads the weights after step {step}") from None
+        raise InvalidJob(message) from None
 
     def _load(self, file: File, step: int, *, is_final: bool = False) -> None:
         """Unless is_final, the relay can take the weights back."""

@@ -64,8 +64,9 @@ def fit(
 ) -> Model:
     """Train a module in place, and return the model with its metrics and its hash.
 
-    What a job cannot compute as PyTorch does raises InvalidJob before anything is submitted. After an error or Ctrl-C the module
-    is unchanged, and the same call continues from the checkpoint, also on a cluster, but only if the data are the same.
+    What a job cannot compute as PyTorch does raises InvalidJob, if possible before anything is submitted. If that shows only during
+    the training, the module keeps the weights so far. After any other error or Ctrl-C the module is unchanged, and the same call
+    continues from the checkpoint, also on a cluster, but only if the data are the same.
 
     Args:
         module: gets the trained weights. Without loss and step, it is called with a batch and returns its own loss.
@@ -149,7 +150,8 @@ def _train(folder: Path, training: Training, feeding: Feeding, callbacks: Callba
             while True:
                 if follower and course.steps:
                     follower.begin_job(course)
-                model, is_last = _run(relay, Epochs(callbacks, relay), bar, cluster, out, result)
+                epochs = Epochs(callbacks, relay)
+                model, is_last = _run(relay, epochs, bar, cluster, out, result)
                 if is_last:
                     bar.total = round(bar.n)  # the training may have stopped early
                     break
@@ -159,6 +161,8 @@ def _train(folder: Path, training: Training, feeding: Feeding, callbacks: Callba
                     follower.commit()
                 restore_out()
                 result.close()  # the relay has the result now
+                if epochs.feeder and epochs.feeder.refusal:
+                    raise epochs.feeder.refusal
                 relay.begin_job()
 
         course.job.schedule.advance(model._steps)

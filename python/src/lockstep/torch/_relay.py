@@ -20,7 +20,7 @@ from typing import Any, Self
 import torch
 from torch import Tensor, nn
 
-from lockstep._errors import Error
+from lockstep._errors import Error, InvalidJob
 from lockstep._progress import say
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import outside
@@ -40,7 +40,11 @@ _CHUNK_BYTES = 1 << 20
 
 
 class Relay:
-    """Saves and restores a course. roots has the callbacks. After an exception in the with block, the user's objects are as before."""
+    """Saves and restores a course. roots has the callbacks.
+
+    After an exception in the with block, the user's objects are as before, so that the same call can continue. The exception is
+    InvalidJob: the same call would only be refused again, so the objects keep the training so far.
+    """
 
     def __init__(self, course: Course, roots: Mapping[str, Any]) -> None:
         self.course, self._roots = course, roots
@@ -61,10 +65,19 @@ class Relay:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, exception: object, *_: object) -> None:
+    def __exit__(self, exception: type[BaseException] | None, *_: object) -> None:
         if not exception:
             return
 
+        if not issubclass(exception, InvalidJob):
+            self._undo()
+        elif self._start:
+            say("lockstep: the module keeps the weights that it has been trained to so far")
+        if exception is not KeyboardInterrupt and self._has_files and self._file.exists():  # the next job may never be able to start
+            load = f"module.load_state_dict(torch.load({str(self._file)!r})['module'], strict=False)"
+            say(f"lockstep: for the weights of the last finished job, call {load}")
+
+    def _undo(self) -> None:
         self.script.undo(self._arguments.values())
         self._first_state.rewind()
         for tensor, value in self._start.items():
@@ -74,10 +87,6 @@ class Relay:
             parameter.requires_grad = trained
         for m, mode in self._modes.items():
             m.training = mode
-
-        if exception is not KeyboardInterrupt and self._has_files and self._file.exists():  # the next job may never be able to start
-            load = f"module.load_state_dict(torch.load({str(self._file)!r})['module'], strict=False)"
-            say(f"lockstep: for the weights of the last finished job, call {load}")
 
     def forget(self, exception: object, *_: object) -> None:
         """Serve as __exit__ of the whole call, which for a Trainer outlasts the last job. Unless it fails, delete the saved state."""

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from lockstep._errors import Error
+from lockstep._errors import Error, InvalidJob
 from lockstep._progress import say
 from lockstep._warnings import warn
 from lockstep.torch._feed._arrays import stored
@@ -44,6 +44,7 @@ class Feeder:
         self._end: int | None = None  # the beginning of the job's step that does not fit
         self._parts: list[dict[str, Any]] = []  # of the job's next step, which a plan may join from several
         self._held: list[Pieces] = []  # those of them that the stream has given
+        self.refusal: InvalidJob | None = None  # of the step at _end, if no further job can take it either
         self.may_replay = True  # false if callbacks have changed the loader, so that its earlier steps would come out differently
         self.on_request: Callable[[], None] = lambda: None
         for steps in preview.passes:
@@ -138,7 +139,15 @@ class Feeder:
     def _take(self) -> list[dict[str, Any]]:
         """Read at most one step of the loader. If that completes a step of the job, return its parts."""
         completes = self._job_step(self._next + 1) > self._job_step(self._next)
-        arrays = self._arrays(self._preview[self._next]) if self._next < len(self._preview) else self._read(hold=not completes)
+        try:
+            arrays = self._arrays(self._preview[self._next]) if self._next < len(self._preview) else self._read(hold=not completes)
+        except InvalidJob as refusal:
+            end = self._next - len(self._parts)
+            if end <= self._start or end < self._needed:
+                raise
+            self._go_to(end)  # the job ends in order before this step, so that the module gets its weights
+            self._end, self.refusal = end, refusal
+            return []
         if not arrays:
             return []
 

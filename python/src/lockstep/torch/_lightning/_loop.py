@@ -79,6 +79,7 @@ class _Loop:
         loop = epochs.epoch_loop
         counters = [epochs.epoch_progress, loop.batch_progress, loop.scheduler_progress, loop.automatic_optimization.optim_progress]
         start, logged_steps = [copy.deepcopy(x.state_dict()) for x in counters], loop._batches_that_stepped
+        first_step = trainer.global_step
 
         # Lightning's progress bar would stand still between the job's waits, and fight with the bar of fit for the terminal.
         self._bar = trainer.progress_bar_callback
@@ -86,7 +87,11 @@ class _Loop:
         try:
             with replaced(epochs, "advance", self._run_epochs), replaced(trainer, "callbacks", others):
                 type(trainer)._run_stage(trainer)
-        except BaseException:  # the module has its start weights again, so a repeated call must also count from the start
+        except BaseException as error:
+            if isinstance(error, InvalidJob) and trainer.global_step > first_step:  # the module keeps the weights of those steps
+                raise
+
+            # The module has its start weights again, so a repeated call must also count from the start.
             for counter, state in zip(counters, start, strict=True):
                 counter.load_state_dict(state)
             loop._batches_that_stepped = logged_steps
