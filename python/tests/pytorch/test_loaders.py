@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
-from itertools import count
+from itertools import count, product
 from pathlib import Path
 from threading import Thread
 from types import SimpleNamespace
@@ -354,3 +354,38 @@ def test_comparison_has_the_precision_of_the_job() -> None:
 def test_folders_in_memory() -> None:
     mounts = "/dev/a / ext4 rw\ntmpfs /tmp tmpfs rw\n/dev/b /tmp/my\\040disk xfs rw\n"
     assert [_scratch.in_memory(Path(p), mounts) for p in ("/tmp/a", "/tmp/my disk/a", "/var/tmp")] == [True, False, False]
+
+
+class Drawing(D.Dataset):
+    """Its second record gets noise, which comes from a source that is named in NOISE."""
+
+    def __init__(self, source: str) -> None:
+        self.source, self.reads = source, 0
+        self.generators = SimpleNamespace(numpy=np.random.default_rng(0), python=random.Random(0))
+        if "PyTorch" in source:  # PyTorch cannot send its generator to a worker
+            self.generators.torch = torch.Generator()
+
+    def __len__(self) -> int:
+        return 4
+
+    def __getitem__(self, i: int) -> tuple[Tensor, Tensor]:
+        self.reads += i == 1
+        return X[i] + (NOISE[self.source](self) if i == 1 else 0), torch.tensor(i)
+
+
+NOISE: dict[str, Callable[[Drawing], Any]] = {
+    "none": lambda _: 0,
+    "rare, of NumPy": lambda x: float(x.generators.numpy.random() < 1e-9),
+    "rare, of Python": lambda x: float(x.generators.python.random() < 1e-9),
+    "rare, of PyTorch": lambda x: torch.rand([], generator=x.generators.torch) < 1e-9,
+    "a new generator": lambda _: np.random.default_rng().random(),
+    "a counter": lambda x: x.reads,
+}
+
+
+@pytest.mark.parametrize(("source", "workers"), [*product(NOISE, [None, 0]), ("none", 1), ("rare, of NumPy", 1), ("a new generator", 1)])
+def test_one_late_random_record_makes_every_epoch_a_new_draw(source: str, workers: int | None) -> None:
+    """Without workers, there is no DataLoader."""
+    data = D.ConcatDataset([*[PLAIN] * 7, Drawing(source)])
+    got = read(data, size=2) if workers is None else read(D.DataLoader(data, 2, num_workers=workers))
+    assert got.order.get("draws") == (None if source == "none" else 3)

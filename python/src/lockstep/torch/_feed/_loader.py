@@ -3,15 +3,19 @@
 Records that are the same in every epoch are read once, and the job shuffles them if the sampler does. Any other loader
 is run for each epoch, beside the training or ahead of it: that keeps random transforms, collators and samplers.
 
-Test reads show whether a loader is random. If the loader has num_workers, they happen only in its worker processes. Otherwise
-they advance any generator or counter inside the dataset, so the batches are reproducible but differ from those of the script's
-own loop.
+Records count as fixed if reading all of them moves no generator, and a second reading gives them all again. The first test finds
+even a rare transform. The second finds what draws from elsewhere, such as a generator that is created for each record.
+
+Further test reads let most random loaders show that early. If the loader has num_workers, all tests happen only in its worker
+processes. Otherwise they advance any generator or counter inside the dataset, so the batches are reproducible but differ from
+those of the script's own loop.
 """
 
 import math
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import count, islice
 from pathlib import Path
 from typing import Any
@@ -26,12 +30,12 @@ from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._feed._collation import Collation, examine, worker_options
 from lockstep.torch._feed._layout import checksums, fields
-from lockstep.torch._feed._seeds import global_state
+from lockstep.torch._feed._seeds import state_reader
 
 type Data = Dataset[Any] | Iterable[Any]
 
 _FIRST = 8  # records in the first chunk of a Dataset
-_RECORDS_AGAIN = 128  # the first records of a Dataset, which are read twice to notice a generator of its own
+_RECORDS_AGAIN = 128  # the first records of a Dataset, which are read twice at once, so that most random ones show early
 _MISSED = 1e-6  # the accepted probability that Source.covering_passes lack a certain record
 _AGAIN = 64  # batches of a DataLoader that are read twice, to notice a generator or a counter of its own
 _RESTARTED = 4  # batches that new workers read again, to notice what depends on their seeds
@@ -48,6 +52,7 @@ class Source:
     """It has once, draw or both."""
 
     once: Callable[[], Iterable[Any]] | None = None  # returns all records, in batches
+    again: Callable[[], Iterable[Any]] | None = None  # returns the batches of once in any order, unless they are known to be fixed
     draw: Callable[[int], Iterable[Any]] | None = None  # returns the batches of an epoch
     shuffled: bool = False  # the job may put the records into other batches
     drop_last: bool = False  # once returns records that an epoch leaves out
@@ -96,6 +101,9 @@ def of_batches(data: Any, what: str, *, several: bool) -> Source:
         source.drop_last = batcher.drop_last and shuffled
         used = permuted(indices) if shuffled else indices[: len(batcher) * batcher.batch_size]
         source.once, source.indices = lambda: _once(loader, used, batcher.batch_size), used
+        if not (loader.collate_fn is default_collate and _is_stored(loader.dataset)):
+            # New workers may repeat the random numbers of the first ones, so they get other seeds and another order.
+            source.again = lambda: _watched(loader, reversed(_split(used, batcher.batch_size)), seed=1)
     return source
 
 
@@ -176,6 +184,11 @@ def _indices(sampler: Any) -> tuple[Sequence[int], bool]:
     return [], False
 
 
+def _is_stored(dataset: Any) -> bool:
+    """Report whether reading a dataset runs none of the script's code."""
+    return all(type(x) in (TensorDataset, torch_data.Subset, torch_data.ConcatDataset, list, tuple) for x in parts_of(dataset))
+
+
 def _epoch(loader: Any, epoch: int, several: bool) -> Iterator[Any]:
     """Call set_epoch as a training loop does. If the attribute epoch shows the user's value, count from that and restore it.
 
@@ -198,15 +211,20 @@ class _Watcher:
 
     def __init__(self, loader: DataLoader[Any]) -> None:
         self._collate, self._set_up = loader.collate_fn, loader.worker_init_fn
-        self._state = global_state()
+        if not loader.num_workers:
+            self._watch(loader.dataset)
 
     def set_up(self, worker: int) -> None:
         if self._set_up:
             self._set_up(worker)
-        self._state = global_state()
+        self._watch(getattr(torch_data.get_worker_info(), "dataset", None))
+
+    def _watch(self, dataset: Any) -> None:
+        self._read_state = state_reader([*parts_of(dataset), self._collate])
+        self._state = self._read_state()
 
     def collate(self, records: Any) -> tuple[Any, bool]:
-        return self._collate(records), global_state() != self._state
+        return self._collate(records), self._read_state() != self._state
 
 
 def _watched(loader: DataLoader[Any], batches: Iterable[Any], seed: int) -> Iterator[Any]:
@@ -220,8 +238,12 @@ def _watched(loader: DataLoader[Any], batches: Iterable[Any], seed: int) -> Iter
         yield batch
 
 
+def _split(indices: Sequence[int], size: int) -> list[Sequence[int]]:
+    return [indices[start : start + size] for start in range(0, len(indices), size)]
+
+
 def _once(loader: DataLoader[Any], indices: Sequence[int], size: int) -> Iterator[Any]:
-    batches = [indices[start : start + size] for start in range(0, len(indices), size)]
+    batches = _split(indices, size)
     sums: dict[int, list[int]] = {}
     if loader.num_workers:
         sums = dict(enumerate(map(checksums, _watched(loader, batches[:_RESTARTED], seed=1))))
@@ -240,7 +262,8 @@ def of_records(dataset: Any, what: str, *, watched: bool) -> Source:
     if isinstance(dataset, Tensor | np.ndarray | str | Path) or not isinstance(dataset, IterableDataset | Sized):
         raise TypeError(f"{what}: expected a DataLoader, or a Dataset such as TensorDataset(x, y), got {type(dataset).__name__}")
     records = None if isinstance(dataset, IterableDataset) else len(dataset)
-    return Source(once=lambda: _chunks(dataset, what, watched), shuffled=True, records=records)
+    read = partial(_chunks, dataset, what, watched)
+    return Source(once=read, again=None if _is_stored(dataset) else read, shuffled=True, records=records)
 
 
 def _chunks(dataset: Any, what: str, watched: bool) -> Iterator[Any]:
@@ -249,11 +272,12 @@ def _chunks(dataset: Any, what: str, watched: bool) -> Iterator[Any]:
         yield from (dataset[start : start + size] for start in range(0, len(dataset), size))
         return
     stream, size = isinstance(dataset, IterableDataset), _FIRST
-    before, start = global_state(), 0
+    read_state = state_reader(parts_of(dataset))
+    before, start = read_state(), 0
     records = iter(dataset) if stream else (dataset[i] for i in range(len(dataset)))
     while True:
         chunk = list(islice(records, size))
-        if watched and before != global_state():
+        if watched and before != read_state():
             raise Varies
         if not chunk:
             return
@@ -266,7 +290,7 @@ def _chunks(dataset: Any, what: str, watched: bool) -> Iterator[Any]:
                 raise Varies
         yield batch
 
-        before, start = global_state(), start + len(chunk)
+        before, start = read_state(), start + len(chunk)
         size = max(1, min(1024, _CHUNK_BYTES * len(chunk) // max(sum(x.nbytes for x in _tensors(batch)), 1)))
 
 

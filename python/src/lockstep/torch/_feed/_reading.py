@@ -26,7 +26,7 @@ from lockstep._warnings import warn
 from lockstep.torch._feed import _loader
 from lockstep.torch._feed._arrays import IGNORED, Arrays, files_checksum
 from lockstep.torch._feed._feeding import Feeding
-from lockstep.torch._feed._layout import Layout, describe
+from lockstep.torch._feed._layout import Layout, checksums, describe
 from lockstep.torch._feed._loader import Source
 from lockstep.torch._feed._preview import Preview
 from lockstep.torch._feed._seeds import snapshot
@@ -204,7 +204,7 @@ class Splits:
                 self._read_fixed(replace(source))
                 return True
             restore()
-            self.arrays, self.narrowest = {}, {}
+            self.arrays, self.narrowest, self.order = {}, {}, {}
             self.partial, self.indices = False, None
         return False
 
@@ -240,8 +240,22 @@ class Splits:
             self._draw(source)
             return
         self.indices = source.indices
-        self._write("train", source, source.once())
+        seen: set[tuple[int, ...]] = set()
+
+        def noted(batch: Any) -> Any:
+            seen.add(tuple(checksums(batch)))
+            return batch
+
+        self._write("train", source, map(noted, source.once()) if source.again else source.once())
         self.order = ({} if source.shuffled else {"shuffle": "none"}) | ({"drop_last": True} if source.drop_last else {})
+
+        repeats_records = self._training.total_steps(self.whole_epoch()) > self.whole_epoch() and self._training.draws != 1
+        if source.again and repeats_records:
+            with bar(self._training.progress, "checking data", total=source.batches, unit="batch", delay=2, leave=False) as shown:
+                for batch in source.again():
+                    if tuple(checksums(batch)) not in seen:
+                        raise _loader.Varies
+                    shown.update()
 
     def _read_periods(self, source: Source) -> None:
         """Write fixed records in epochs of steps_per_epoch. As draws, they also keep a randomness that the first batches do not show."""

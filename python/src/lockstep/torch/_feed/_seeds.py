@@ -13,6 +13,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
+from lockstep.torch._capture._variables import GENERATORS, Snapshot
 from lockstep.torch._private import reseed_quietly
 
 State = list[Any]  # of Generators. It survives JSON, with lists for its arrays
@@ -56,6 +57,13 @@ def random_state() -> bytes:
 def global_state() -> bytes:
     """Like random_state, with PyTorch."""
     return random_state() + torch.get_rng_state().numpy().tobytes()
+
+
+def state_reader(owners: Iterable[object]) -> Callable[[], bytes]:
+    """Return a function like global_state, which also covers all generators that some objects lead to."""
+    objects = Snapshot({"data": {str(i): x for i, x in enumerate(owners)}}).objects.values()
+    found = [x for x in objects if issubclass(type(x), (*GENERATORS, torch.Generator)) and not isinstance(x, random.SystemRandom)]
+    return lambda: global_state() + pickle.dumps([x.get_state().numpy() if isinstance(x, torch.Generator) else x for x in found])
 
 
 class Generators:
