@@ -644,7 +644,7 @@ REFUSALS = {
     "Rewarming overrides optimizer_step": {"kind": Rewarming},
     "Shrinking.on_train_batch_end is not supported.*more than log": {"kind": Shrinking},
     "batch normalization is not supported": {"kind": Pretrained, "accumulate_grad_batches": 2},
-    "not one mean or one sum": {"kind": Centered, "accumulate_grad_batches": 2},
+    "does not just add means or sums": {"kind": Centered, "accumulate_grad_batches": 2},
     'EarlyStopping monitors "train_acc"': {"kind": Measuring, "callbacks": lambda: [pl.callbacks.EarlyStopping("train_acc")]},
     'ReduceLROnPlateau monitors "functional"': {"kind": type("Plateau", (Measuring,), {"schedulers": lambda _, x: [plateau(x) | {"monitor": "functional"}]})},
     "only one scheduler": {"kind": scheduled(lambda x: [{"scheduler": lr_scheduler.StepLR(x, 1), "interval": "step", "frequency": 2}])},

@@ -254,6 +254,46 @@ def test_accumulation_keeps_the_scale_of_a_loss(name: str) -> None:
     assert records * logged(ours, "loss")[3] == pytest.approx(logged(theirs, "loss")[3], rel=1e-4)
 
 
+WEIGHTS = torch.tensor([1.0, 9.0])
+MEANS = {
+    "mean": lambda x, y, *_: F.cross_entropy(x, y),
+    "class weights": lambda x, y, *_: F.cross_entropy(x, y, WEIGHTS),
+    "two means": lambda x, y, *_: (F.cross_entropy(x, y, WEIGHTS) + F.cross_entropy(-x, y, WEIGHTS.flip(0))) / 2 - 0.1 * x.square().mean(),
+    "sum": LOSSES["sum"],
+}
+
+
+@pytest.mark.filterwarnings("error:.*accumul")
+@pytest.mark.parametrize("averages", [False, True])
+@pytest.mark.parametrize(
+    ("name", "size", "batches", "is_fed"),
+    [("class weights", 3, 2, True), ("two means", 5, 3, True), ("mean", 5, 3, True), ("mean", 3, 2, False), ("mean", 3, 3, "unless averages"), ("sum", 5, 3, "if averages")],
+)
+def test_accumulation_averages_each_batch_on_its_own(name: str, size: int, batches: int, is_fed: object, averages: bool) -> None:
+    """With 24 records, batches of 5 end with a short one, and updates of 3 batches with one of 2 batches."""
+
+    def create(folder: str) -> Any:
+        trainer = with_loss(MEANS[name], folder, per_device_train_batch_size=size, gradient_accumulation_steps=batches, learning_rate=0.1)
+        trainer.model_accepts_loss_kwargs = not averages
+        return trainer
+
+    (theirs := create("theirs")).train()
+    lockstep.torch.fit(ours := create("ours"), workers=1, runs="runs")
+    torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
+    if name != "sum" or averages:  # a job without weights reports a sum per record
+        assert logged(ours, "loss") == pytest.approx(logged(theirs, "loss"), rel=1e-4)
+
+    is_fed = {"unless averages": not averages, "if averages": averages}.get(str(is_fed), is_fed)
+    assert ("\nfeed:" in next(Path("runs").glob("*/job.yaml")).read_text()) == is_fed
+
+
+def test_accumulation_follows_a_shuffling_loader_that_drops_its_last_batch() -> None:
+    more = {"per_device_train_batch_size": 7, "dataloader_drop_last": True, "train_sampling_strategy": "random"}
+    (theirs := classifier("theirs", Weighted, **more)).train()
+    lockstep.torch.fit(ours := classifier("ours", Weighted, **more), workers=1)
+    assert_same(ours, theirs)
+
+
 def test_one_epoch_of_a_model_whose_count_includes_the_first_labels() -> None:
     def create(folder: str) -> Any:
         torch.manual_seed(0)
@@ -280,8 +320,7 @@ def test_a_lane_is_no_larger_than_a_batch_of_the_loader() -> None:
     theirs = classifier("theirs", OwnLoader, gradient_accumulation_steps=12)
     theirs.train()
     ours = classifier("ours", OwnLoader, gradient_accumulation_steps=12)
-    with pytest.warns(UserWarning, match="over all accumulated batches"):
-        lockstep.torch.fit(ours, workers=1, runs="runs")
+    lockstep.torch.fit(ours, workers=1, runs="runs")
     assert_same(ours, theirs)
     assert "\nlanes: 12\n" in next(Path("runs").glob("*/job.yaml")).read_text()
 
@@ -356,6 +395,12 @@ def with_two_views() -> Any:
     return trainer
 
 
+def with_batch_norm() -> Any:
+    trainer = classifier()
+    trainer.model.dropout = torch.nn.BatchNorm1d(8)
+    return trainer
+
+
 @pytest.mark.parametrize(
     ("create", "message"),
     [
@@ -365,6 +410,8 @@ def with_two_views() -> Any:
         (lambda: with_loss(lambda x, *_: -(x @ x.T).log_softmax(1).diagonal().mean()), "in-batch negatives"),
         (lambda: with_loss(lambda x, y, _, state: F.cross_entropy(x, y) * (1 + state.global_step)), "(?s)changes during the training.*global_step"),
         (lambda: language_model(neftune_noise_alpha=5), "neftune_noise_alpha"),
+        (with_batch_norm, "batch normalization is not supported with gradient accumulation.*gradient_accumulation_steps=1"),
+        (lambda: with_loss(LOSSES["partly counted"], per_device_train_batch_size=5), "how that is split into batches"),
         (with_two_views, "one row for each record"),
     ],
 )
@@ -374,9 +421,8 @@ def test_refusals(create: Callable[[], Any], message: str) -> None:
 
 
 def test_a_refusal_leaves_no_noise_in_the_model() -> None:
-    trainer = classifier(optim="adafactor", neftune_noise_alpha=5, data_seed=1, dataloader_drop_last=True, gradient_accumulation_steps=4)
-    trainer.model.norm = torch.nn.BatchNorm1d(8)
-    with pytest.warns(UserWarning, match="(?s)data_seed.*batch norm.*drop_last"), pytest.raises(lockstep.InvalidJob):
+    trainer = classifier(optim="adafactor", neftune_noise_alpha=5, data_seed=1)
+    with pytest.warns(UserWarning, match="data_seed"), pytest.raises(lockstep.InvalidJob):
         lockstep.torch.fit(trainer)
 
     embed, ids = trainer.model.train().get_input_embeddings(), torch.tensor([[2, 3]])

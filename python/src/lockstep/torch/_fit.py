@@ -3,7 +3,8 @@
 import os
 import shutil
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack, nullcontext
+from contextlib import ExitStack, nullcontext, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -18,10 +19,11 @@ from lockstep._queries import launched_cluster
 from lockstep._scratch import scratch
 from lockstep._train import check_machines, train_with
 from lockstep._warnings import warn
+from lockstep.torch._accumulation import NeedsFeeding
 from lockstep.torch._capture._export import Loss
 from lockstep.torch._capture._wrappers import unwrapped
 from lockstep.torch._changes import Change
-from lockstep.torch._course import Course
+from lockstep.torch._course import Course, Cursor
 from lockstep.torch._epochs import Callback, Callbacks, Epochs, callbacks_of
 from lockstep.torch._feed._feeding import Feeding
 from lockstep.torch._feed._loader import Data
@@ -138,7 +140,7 @@ def fit(
 def _train(folder: Path, training: Training, feeding: Feeding, callbacks: Callbacks, out: StrPath | None, loading: ExitStack) -> Model:
     """Run the job of a training, and further ones if its callbacks or its loader need them. loading is as for train_with."""
     cluster, follower = feeding.cluster, callbacks.follower
-    course, restore_out = Course(folder, training, feeding, callbacks.cursor), _keep_out(out)
+    course, restore_out = _begin(folder, training, feeding, callbacks.cursor), _keep_out(out)
     if follower:
         follower.begin_job(course)
 
@@ -170,6 +172,20 @@ def _train(folder: Path, training: Training, feeding: Feeding, callbacks: Callba
         loading.push(relay.forget)
         loading.push(result.pop_all())
     return model
+
+
+def _begin(folder: Path, training: Training, feeding: Feeding, cursor: Cursor | None) -> Course:
+    """Write the first job. Only its loss shows whether an accumulation needs it to be fed."""
+    restore = snapshot(*training.splits.values())
+    with suppress(NeedsFeeding):
+        return Course(folder, training, feeding, cursor)
+
+    restore()
+    for split in training.splits:
+        shutil.rmtree(folder / split)
+    assert training.accumulation
+    training.accumulation = replace(training.accumulation, always_feeds=True)
+    return Course(folder, training, feeding, cursor)
 
 
 def _run(relay: Relay, epochs: Epochs, bar: Any, cluster: Client | str | None, out: StrPath | None, loading: ExitStack) -> tuple[Model, bool]:

@@ -19,6 +19,7 @@ from lockstep._scratch import scratch
 from lockstep._spec import portable_json
 from lockstep._warnings import warn
 from lockstep.torch import _weights
+from lockstep.torch._accumulation import NeedsFeeding
 from lockstep.torch._capture import _inspection
 from lockstep.torch._capture._batch import Sizes
 from lockstep.torch._capture._export import DependsOnTensor, FunctionStep, Step, capture, has_one_size, origin, sample_for
@@ -28,7 +29,7 @@ from lockstep.torch._compare._carried import explaining_state
 from lockstep.torch._compare._constancy import Trials, explain_branch
 from lockstep.torch._compare._reference import reference, restored
 from lockstep.torch._compare._sample import Sampler
-from lockstep.torch._feed._arrays import Arrays, files_checksum
+from lockstep.torch._feed._arrays import IGNORED, Arrays, files_checksum
 from lockstep.torch._feed._feedback import noticing_feedback
 from lockstep.torch._feed._feeder import Feeder
 from lockstep.torch._feed._feeding import Feeding
@@ -376,10 +377,14 @@ class Job:
                 weight.whole, weight.calls = weight.whole or weight in irregular, 0
 
         # The weights of an accumulation cost the job its fused loss, so it gets them only if they make a difference.
-        accumulation = self._training.accumulation
-        if accumulation and not self.step.accumulation and not (accumulation.is_even and network.is_mean):
-            self.step.accumulation = accumulation
-            return self._network(program, lengths)
+        if accumulation := self._training.accumulation:
+            accumulation.check(normalizes_batch=network.normalizes_batch, mixes_records=bool(self.step.accumulation) and network.mixes_records)
+            ignores_labels = any(IGNORED in values for values in self._data.train.integers.values())
+            if not self.step.accumulation and accumulation.needs_weights(is_mean=network.is_mean, ignores_labels=ignores_labels):
+                if not self._data.is_fed:
+                    raise NeedsFeeding(f"the loss has changed to one that a running training cannot accumulate; {accumulation.remedy}")
+                self.step.accumulation = accumulation
+                return self._network(program, lengths)
 
         self._data.check_finite(network.arrays)
         if self._training.check_network:

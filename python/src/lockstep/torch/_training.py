@@ -52,7 +52,7 @@ class Training:
     precision: Precision | None = None
     peak_rates: Sequence[float] = ()  # Schedule.peaks of the job before, if this one continues it
     modes: Mapping[nn.Module, bool] | None = None  # of the job before, with the changes of callbacks; or as Lightning has them
-    check_network: Callable[[Any], None] | None = None  # may refuse the Network of each job
+    check_network: Callable[[Any], None] | None = None  # gets the Network of each job
     clip_value: float | None = None  # the limit for each element of the gradient, as in clip_grad_value_
     accumulation: Accumulation | None = None  # batch_size then counts the records of an update
     own_schedulers: Sequence[Any] = ()  # of the optimizer, which the callbacks may step

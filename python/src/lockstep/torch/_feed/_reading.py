@@ -63,6 +63,7 @@ class Splits:
         self.arrays: dict[str, Arrays] = {}  # by split
         self.order: dict[str, Any] = {}  # the fields shuffle, drop_last, draws and feed
         self.preview: Preview | None = None  # if the job is fed
+        self.is_fed = False  # unlike preview, FirstBatches keeps it
         self.indices: Sequence[int] | None = None  # in the dataset, of the training records if each is written once
         self._why_drawn = ""  # ends the messages about the limits of draws
         self.narrowest: dict[str, list[list[Tensor]]] = {}  # by split and tensor, the batch to which the job adds most padding
@@ -196,7 +197,7 @@ class Splits:
 
     def _read_if_fixed(self, source: Source, feeding: Feeding | None) -> bool:
         """Write the training records if they are the same in every epoch, and report whether they are."""
-        if self._training.accumulation:  # its weights depend on which records share a batch
+        if self._must_feed():  # the weights of an accumulation depend on which records share a batch
             return False
         if source.once and (feeding or not self._training.steps_per_epoch):
             restore = snapshot(source.loader)
@@ -208,6 +209,9 @@ class Splits:
             self.partial, self.indices = False, None
         return False
 
+    def _must_feed(self) -> bool:
+        return bool(self._training.accumulation and self._training.accumulation.always_feeds)
+
     def _batch_dataset(self) -> Source:
         """Put a random Dataset into a DataLoader, so that each epoch draws its transforms anew."""
         shuffle = not isinstance(self.loader, IterableDataset) and self._training.changed().get("shuffle") != "none"
@@ -218,7 +222,7 @@ class Splits:
 
     def _read_varying(self, source: Source, feeding: Feeding | None) -> None:
         if feeding and (obstacle := feeding.obstacle(self._training, source)):
-            if self._training.accumulation:
+            if self._must_feed():
                 raise InvalidJob(
                     f"gradient accumulation needs fit to read from the loader during the training, but {obstacle} prevents that; "
                     f"remove {obstacle}"
@@ -273,7 +277,7 @@ class Splits:
         stream = Stream(source, flatten, None if size == source.batch_size else size, continuous=bool(self._training.steps_per_epoch))
         feeding.exits.push(stream.close)
         file = feeding.exits.enter_context(tempfile.TemporaryFile(dir=self._folder))  # noqa: SIM115
-        self.preview = Preview(stream, self._training, file)
+        self.preview, self.is_fed = Preview(stream, self._training, file), True
         self._sample(self.preview, self.preview.read())
         self._check_epoch(self.preview.pass_steps())
 

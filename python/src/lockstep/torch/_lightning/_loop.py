@@ -169,9 +169,7 @@ class _Loop:
         replay.is_finished |= not is_complete
 
     def _check_network(self, network: Network) -> None:
-        """Check the network of each job before it starts, and note how that job reports its loss."""
-        if self._accumulation:
-            _review.check_accumulation(network)
+        """Note how each job reports its loss."""
         self._replay.is_sum = network.is_sum
 
     def _callbacks(self) -> Callbacks:
@@ -255,11 +253,11 @@ def _accumulation_of(trainer: Any, sizes: tuple[int, int]) -> Accumulation | Non
 
     loader = trainer.train_dataloader
     if isinstance(getattr(loader, "dataset", None), IterableDataset):  # its length may be an estimate, so any update may be short
-        return Accumulation(sizes[0], per_update, is_even=False)
+        return Accumulation(sizes[0], per_update, is_even=False, remedy=UNACCUMULATED)
 
     full_updates = 0 if math.isinf(batches) else (batches - (sizes[0] != sizes[1])) // per_update
     is_even = full_updates * per_update == batches or 0 < trainer.max_steps <= full_updates
-    return Accumulation(sizes[0], per_update, is_even)
+    return Accumulation(sizes[0], per_update, is_even, UNACCUMULATED)
 
 
 def _recorded_scheduler(trainer: Any, *, whole_epochs: bool) -> Any:

@@ -18,7 +18,6 @@ from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._flow import only_logs
 from lockstep.torch._capture._variables import LIGHTNING, is_installed
-from lockstep.torch._lower._network import Network
 from lockstep.torch._trainer._review import ancestor, package_of
 from lockstep.torch._versions import OLDEST_LIGHTNING, minor
 
@@ -152,21 +151,6 @@ def check_monitors(trainer: Any, sampled: Sequence[str]) -> None:
                 f'{type(owner).__name__} monitors "{name}" of training_step, but workers report only the loss; '
                 "monitor the loss that training_step returns, or a metric with a name of its own that validation_step logs"
             )
-
-
-def check_accumulation(network: Network) -> None:
-    """Refuse a network in which the records of an accumulated batch affect each other. A job would mix the whole update."""
-    if network.normalizes_batch:
-        raise InvalidJob(
-            "batch normalization is not supported with gradient accumulation, because Lightning normalizes each batch on its "
-            f"own, but a job would normalize all accumulated batches together; {UNACCUMULATED}"
-        )
-    if network.mixes_records:
-        raise InvalidJob(
-            "gradient accumulation is not supported with this loss, because it is not one mean or one sum over the records. "
-            "Examples are a Dice loss, or a masked mean added to another mean. Lightning computes the loss for each batch, but "
-            f"a job would compute it for all accumulated batches together; {UNACCUMULATED}"
-        )
 
 
 def _monitors(trainer: Any) -> list[tuple[Any, str | None]]:

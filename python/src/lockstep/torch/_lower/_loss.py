@@ -69,6 +69,7 @@ class Total:
     power: int
     divisor: Tensor | None = None
     built_in: BuiltIn | None = None
+    is_weighted: bool = False  # term has the weights of an accumulation, so its sum is already that of a whole update
 
 
 def total(node: Node, args: tuple[Any, ...], options: dict[str, Any], targets: set[int]) -> Total:
@@ -159,7 +160,7 @@ def combine(node: Node, args: tuple[Any, ...], options: dict[str, Any]) -> Total
     """Apply an operator to totals and to values that are the same for all records."""
     name, a, b = name_of(node.target), args[0], cast(Any, args[1] if len(args) > 1 else None)
     first = next(x for x in tree_leaves((args, options)) if isinstance(x, Total))
-    if name == "stack" and all(isinstance(x, Total) and _alike(x, first) for x in a):
+    if name == "stack" and all(isinstance(x, Total) and alike(x, first) for x in a):
         return replace(first, term=node.target([x.term for x in a], *args[1:]), built_in=None)
     if isinstance(a, Total) and not isinstance(b, Total):
         if name in _LINEAR:
@@ -169,7 +170,7 @@ def combine(node: Node, args: tuple[Any, ...], options: dict[str, Any]) -> Total
         if _only_guards(node, a, b):
             return a
     if name == "div" and isinstance(a, Total) and isinstance(b, Total) and a.divisor is b.divisor is None and not options:
-        if b.term.numel() == 1 and not traced(b.term).layer.differentiable:
+        if b.term.numel() == 1 and not (traced(b.term).layer.differentiable or a.is_weighted or b.is_weighted):
             return Total(a.term, a.power - b.power, b.term)
     elif (name == "mul" and isinstance(a, Total) != isinstance(b, Total)) or (
         name == "div" and not isinstance(b, Total) and not options
@@ -180,7 +181,7 @@ def combine(node: Node, args: tuple[Any, ...], options: dict[str, Any]) -> Total
             first, term=first.term * factor if name == "mul" else first.term / factor, power=first.power + power, built_in=None
         )
     elif name in ("add", "sub", "rsub") and all(
-        _alike(x, first) if isinstance(x, Total) else _adds_to(first, x, source) for x, source in zip((a, b), node.args, strict=False)
+        alike(x, first) if isinstance(x, Total) else _adds_to(first, x, source) for x, source in zip((a, b), node.args, strict=False)
     ):
         terms = [x.term if isinstance(x, Total) else x if first.divisor is None else x * first.divisor for x in (a, b)]
         return replace(first, term=node.target(*terms, *args[2:], **options), built_in=None)
@@ -191,8 +192,9 @@ def _adds_to(total: Total, value: object, argument: object) -> bool:
     return _degree(argument) == 0 and (total.power == 0 or (isinstance(value, int | float) and value == 0))
 
 
-def _alike(a: Total, b: Total) -> bool:
-    return a.power == b.power and a.divisor is b.divisor
+def alike(a: Total, b: Total) -> bool:
+    """Report whether two totals can be added term by term."""
+    return a.power == b.power and a.divisor is b.divisor and a.is_weighted == b.is_weighted
 
 
 def _degree(argument: object) -> int:

@@ -48,7 +48,7 @@ class Lowered:
     loss: BuiltIn | Composed | Whole
     targets: list[str]
     is_mean: bool = False  # the loss is the unweighted mean of one term for each record
-    weigh: Callable[[Tensor], Tensor] | None = None  # returns the last column of an update's target from its other columns
+    weigh: Callable[[Tensor], Tensor] | None = None  # returns the last columns of an update's target from its other columns
 
 
 def lower(
@@ -86,7 +86,7 @@ def _traced(program: ExportedProgram, step: Step, weights: Mapping[int, Weight],
             return Lowered(_linear(output, Total(run.values[result], 0), fused), run.targets, is_mean=True)
         with suppress(NotLinear):
             if all(cause.node in records.sums for cause in records.mixed.values()):
-                run = _Run(records, data, dict(values), is_weighted=step.accumulation is not None)
+                run = _Run(records, data, dict(values), weight_columns=len(records.sums) if step.accumulation else 0)
                 output = run.split(nodes, [result]) if isinstance(step, FunctionStep) else run.module_then_loss(nodes)
                 total = run.values[result]
                 loss = _linear(output, total, fused)
@@ -111,16 +111,14 @@ def _linear(output: Layer, loss: Total, fused: bool) -> BuiltIn | Composed:
 
 def _accumulated(output: Layer, loss: Total, run: _Run, accumulation: Accumulation) -> Lowered:
     """Return the loss of an update, which is the weighted sum of its records' terms."""
-    divisor = stored(torch.ones(1) if loss.divisor is None else loss.divisor, [1])
-    if not all(layer is run.target or is_computable(layer) for layer in ordered([divisor])):
-        raise NotLinear
+    term = stored(run.weighted(loss).term, [1])
 
     def weigh(target: Tensor) -> Tensor:
-        divisors = compute(divisor, {run.target: functional.pad(target, [0, 1])})
-        return accumulation.weights(divisors.flatten(), is_sum=loss.power == 1)
+        padded = functional.pad(target, [0, run.weight_columns])
+        columns = [accumulation.weights(compute(divisor, {run.target: padded}).flatten(), is_sum=is_sum) for divisor, is_sum in run.divisors]
+        return functional.pad(torch.stack(columns, 1), [0, run.weight_columns - len(columns)])
 
-    weight = Traced(run.target, [], offset=run.target.size - 1)
-    return Lowered(Composed(output, stored(loss.term * weight, [1]), None, summed=True), run.targets, weigh=weigh)
+    return Lowered(Composed(output, term, None, summed=accumulation.is_summed), run.targets, weigh=weigh)
 
 
 def _ancestors(program: ExportedProgram, result: Node) -> list[Node]:
@@ -156,14 +154,15 @@ def _stored_values(program: ExportedProgram, step: Step, weights: Mapping[int, W
 class _Run:
     """The values of nodes for one record: first as layers of the model, and then of the loss.
 
-    With is_weighted, the target has a further column for the weight of the record.
+    For an accumulation, the target has further columns for the weights of the record: at most one for each reduction.
     """
 
     target: Layer
 
-    def __init__(self, records: Records, data: Arrays, values: Values, *, is_weighted: bool = False) -> None:
+    def __init__(self, records: Records, data: Arrays, values: Values, *, weight_columns: int = 0) -> None:
         self._records, self._data, self.values = records, data, values
-        self._is_weighted = is_weighted
+        self.weight_columns = weight_columns
+        self.divisors: list[tuple[Layer, bool]] = []  # for each column in use, what computes its divisors, and whether it is of a sum
         self._names = dict(zip(records.inputs, data.files, strict=True))
         self.targets: list[str] = []
         for (node, name), example in zip(self._names.items(), data.first, strict=True):
@@ -194,10 +193,26 @@ class _Run:
         self._evaluate([node for node in loss if node not in model])
         return output
 
+    def weighted(self, total: Total) -> Total:
+        """Return the sum of a total over the batches of an update. It takes the next column of weights."""
+        if total.is_weighted and total.power == 1:
+            return total
+
+        divisor = stored(torch.ones(1) if total.divisor is None else total.divisor, [1])
+        is_mean_or_sum = total.power == 0 or (total.power == 1 and total.divisor is None)
+        if total.is_weighted or not is_mean_or_sum or len(self.divisors) == self.weight_columns:
+            raise NotLinear
+        if not all(layer is self.target or is_computable(layer) for layer in ordered([divisor])):
+            raise NotLinear
+
+        weight = Traced(self.target, [], offset=self.target.size - self.weight_columns + len(self.divisors))
+        self.divisors.append((divisor, total.power == 1))
+        return Total(total.term * weight, 1, is_weighted=True)
+
     def _read_as_target(self, inputs: Sequence[Node]) -> None:
         self.targets, parts = [self._names[node] for node in inputs], [self.values[node] for node in inputs]
-        columns = sum(x.numel() for x in parts) + self._is_weighted
-        shape = list(parts[0].shape[1:]) if len(parts) == 1 and not self._is_weighted else [columns]
+        columns = sum(x.numel() for x in parts) + self.weight_columns
+        shape = list(parts[0].shape[1:]) if len(parts) == 1 and not self.weight_columns else [columns]
         self.target, offset = Layer("target", [], shape, shape=shape), 0
         for node, x in zip(inputs, parts, strict=True):
             self.values[node], offset = Traced(self.target, x.shape, x.dtype, offset=offset), offset + x.numel()
@@ -217,7 +232,11 @@ class _Run:
         elif any(x in self._records or (x in self._records.sized and not is_size(x)) for x in sources(node)):
             raise NotLinear
         else:
-            total = _loss.combine(node, *operands(node, self.values))
+            args, options = operands(node, self.values)
+            adds_totals = name_of(node.target) in ("add", "sub") and all(isinstance(x, Total) for x in args)
+            if self.weight_columns and self.targets and adds_totals and not _loss.alike(*args):  # means with different divisors
+                args = tuple(map(self.weighted, args))
+            total = _loss.combine(node, args, options)
         return replace(total, term=as_called(node, total.term))
 
     def _cut(self, nodes: Sequence[Node]) -> Layer:

@@ -6,11 +6,13 @@ from functools import partial
 from typing import Any
 
 from torch import Tensor
+from torch.utils.data import IterableDataset
 
 from lockstep._errors import InvalidJob
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._feed._collation import examine
-from lockstep.torch._trainer._review import ancestor, joins_texts, without_accumulation
+from lockstep.torch._trainer._loss import Loss, TrainerAccumulation
+from lockstep.torch._trainer._review import ancestor, joins_texts, length, without_accumulation
 
 _LANES, _MAX_LANES = 8, 1024  # the default and the limit of a job
 
@@ -47,6 +49,27 @@ def update_size(trainer: Any, loader: Any) -> int | None:
             f"is not such a loader; {without_accumulation(trainer)}"
         )
     return size * batches
+
+
+def accumulation(trainer: Any, loader: Any, step: Loss) -> TrainerAccumulation | None:
+    """Return how the Trainer accumulates the batches of its whole loader, if it does."""
+    if not (records := update_size(trainer, loader)):
+        return None
+
+    per_update, base = trainer.args.gradient_accumulation_steps, getattr(loader, "base_dataloader", loader)
+    size, batches = records // per_update, length(loader) or 0
+    rebalances = bool(ancestor(base.batch_sampler, "transformers", "BatchRebalanceSampler"))
+    is_even = has_equal_batches = False  # any update of a stream may be short
+    if not (rebalances or isinstance(base.dataset, IterableDataset)):
+        last = len(getattr(base.batch_sampler, "sampler", base.dataset)) - size * (batches - 1)
+        full_updates = (batches - (last < size)) // per_update
+        is_even = full_updates * per_update == batches or trainer.state.max_steps <= full_updates
+        has_equal_batches = is_even or last >= size or batches % per_update == 1
+
+    # A job that shuffles by itself would drop the whole incomplete update, where the loader drops only its incomplete batch.
+    always_feeds = bool(getattr(base.batch_sampler, "drop_last", False) and batches % per_update)
+    remedy = without_accumulation(trainer)
+    return TrainerAccumulation(size, per_update, is_even, remedy, always_feeds, step=step, has_equal_batches=has_equal_batches, rebalances=rebalances)
 
 
 def lanes(trainer: Any) -> dict[str, int]:

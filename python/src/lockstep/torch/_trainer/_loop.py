@@ -4,8 +4,8 @@ So the Trainer itself creates its loader, optimizer and scheduler, resumes, eval
 
 The job can run without the script if the data is fixed, the Trainer neither evaluates nor saves before the last step, and there
 is no custom callback or log method. With gradient accumulation, a worker needs memory for only one batch of the Trainer, unless
-lanes or machines is set. A summed loss gives the Trainer's update, except that a last update with fewer batches is scaled
-differently. With packing or padding_free, the updates match the Trainer's, but the job still pads the rows.
+lanes or machines is set. If the loss of the joined batches is not that of the Trainer's update, the job is fed with weights for the
+records. With packing or padding_free, the updates match the Trainer's, but the job still pads the rows.
 """
 
 import math
@@ -142,6 +142,8 @@ class _Loop:
             loader.set_epoch(0 if saved else epoch)
 
         self._first_step, self._update_size = trainer.state.global_step, _batches.update_size(trainer, loader)
+        self._loss = Loss(trainer, self._per_epoch)
+        self._accumulation = None if _adjusts(self._options) else _batches.accumulation(trainer, loader, self._loss)  # adjust forms other updates
         steps = trainer.state.max_steps - self._first_step
         skipped = more.get("steps_trained_in_current_epoch", 0) if checkpoint and not (saved or trainer.args.ignore_data_skip) else 0
         if skipped and steps > 0:
@@ -173,7 +175,7 @@ class _Loop:
                 self.model = self._fit(
                     trainer.model.train(),
                     loader,
-                    step=Loss(trainer, self._per_epoch),
+                    step=self._loss,
                     optimizer=trainer.optimizer,
                     scheduler=scheduler,
                     scheduler_step=interval,
@@ -182,6 +184,7 @@ class _Loop:
                     clip_norm=args.max_grad_norm if (args.max_grad_norm or 0) > 0 else None,
                     _callbacks=callbacks,
                     _loading=self._loading,
+                    _training={"accumulation": self._accumulation},
                     **(self._options if self.is_last else {**self._options, "out": None}),
                 )
             except ReadsPadding as error:

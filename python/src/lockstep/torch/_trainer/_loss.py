@@ -7,13 +7,13 @@ import copy
 import math
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, ClassVar, Literal
 
 import torch
 from torch import Tensor
 
 from lockstep._errors import InvalidJob
-from lockstep._warnings import warn
+from lockstep.torch._accumulation import Accumulation
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._compare._reference import WithoutRandomness
 from lockstep.torch._private import tree_map_only
@@ -29,6 +29,8 @@ class _Formula:
 
     factor: float = 1
     counts: int = 0
+    kind: Literal["counted", "mean", "sum"] = "counted"  # compute_loss divides by the update's count, by its batch's, or by nothing
+    averages: bool = False  # the Trainer divides by the number of batches in the update, and factor by that in a full one
 
 
 class Loss:
@@ -37,14 +39,15 @@ class Loss:
     def __init__(self, trainer: Any, steps_per_epoch: int) -> None:
         self._trainer, self._steps_per_epoch = trainer, steps_per_epoch
         self._sft = ancestor(trainer, "trl", "SFTTrainer")
-        self._formula: _Formula | None = None
+        self.formula: _Formula | None = None
+        self.counts_records = False  # a record has one label
 
     def __call__(self, batch: Any) -> Tensor:
-        if self._formula is None:
+        if self.formula is None:
             with torch.no_grad(), WithoutRandomness(0.5):
-                self._formula = self._find_formula(batch)
+                self.formula = self._find_formula(batch)
 
-        formula = self._formula or _Formula(math.nan, 1)  # fit then tries more records
+        formula = self.formula or _Formula(math.nan, 1)  # fit then tries more records
         loss = self._compute(batch, formula.counts)
         return loss if formula.factor == 1 else loss * formula.factor
 
@@ -86,6 +89,7 @@ class Loss:
         if not math.isfinite(loss) or count == 0:
             return None
 
+        self.counts_records = getattr(batch.get("labels"), "ndim", 0) == 1
         counts = int(count is not None and self._needs_count(batch, loss))
         if self._sft and counts and not is_same(self._trial(batch, 1), loss):
             raise InvalidJob(
@@ -103,7 +107,7 @@ class Loss:
             adds = (count is not None and trainer.model_accepts_loss_kwargs) or trainer.compute_loss_func is not None
 
         total = self._sum_of(batches, batch, loss, counts)
-        return total if adds else replace(total, factor=total.factor / batches)
+        return total if adds else replace(total, factor=total.factor / batches, averages=True)
 
     def _needs_count(self, batch: Any, loss: float) -> bool:
         with suppress(TypeError, AttributeError, RuntimeError, AssertionError, ValueError):  # the loss may not expect None
@@ -118,19 +122,44 @@ class Loss:
 
         copies = self._trial(_copied(dict(batch)), 1)
         if is_same(copies, loss):
-            warn(
-                f"gradient_accumulation_steps={batches}: the loss may differ from the Trainer's. The job averages it over all "
-                "accumulated batches together, whereas the Trainer averages each batch separately. This matters only if the "
-                "last update has fewer records, or if batches differ in the number or weights of their labels"
-            )
-            return _Formula(batches, counts if is_same(part, loss) else batches)
+            return _Formula(batches, counts if is_same(part, loss) else batches, "mean")
         if is_same(copies, _COPIES * loss) and is_same(part, loss):
-            return _Formula(1, counts)
+            return _Formula(1, counts, "sum")
 
         raise InvalidJob(
             "the Trainer's loss is neither a mean nor a sum over the records, as with in-batch negatives, "
             f"and a job cannot accumulate such a loss; {without_accumulation(self._trainer)}"
         )
+
+
+@dataclass(frozen=True, kw_only=True)
+class TrainerAccumulation(Accumulation):
+    """How a Trainer accumulates a Loss, whose formula suits a full update of batches that are alike."""
+
+    step: Loss
+    has_equal_batches: bool  # within each update, even in a short one
+    rebalances: bool  # the sampler moves records between the batches of an update
+    is_summed: ClassVar[bool] = False
+
+    def needs_weights(self, *, is_mean: bool, ignores_labels: bool) -> bool:
+        formula = self.step.formula or _Formula()
+        if formula.kind != "mean":
+            differs = formula.averages and not self.is_even
+        elif formula.counts > 1:  # a part of the loss divides by the count, which is exact only if that counts the records
+            differs = ignores_labels or not (self.is_even and self.step.counts_records)
+        else:
+            differs = not is_mean or not (self.has_equal_batches if formula.averages else self.is_even)
+
+        if differs and (formula.kind == "counted" or formula.counts > 1 or self.rebalances):
+            raise InvalidJob(
+                "the Trainer's loss depends both on a whole update and on how that is split into batches, and these batches "
+                f"differ in their numbers of records or labels. A job cannot accumulate such a loss; {self.remedy}"
+            )
+        return differs
+
+    def divisor(self, batches: int) -> float:
+        formula = self.step.formula or _Formula()
+        return formula.factor * (batches if formula.averages else 1)
 
 
 def _without_kernel(trainer: Any, model: Any, inputs: Any, *args: Any, **options: Any) -> Any:

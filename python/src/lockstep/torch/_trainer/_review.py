@@ -7,7 +7,6 @@ from typing import Any
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._feed._seeds import was_seeded
-from lockstep.torch._private import BatchNorm
 from lockstep.torch._versions import OLDEST_TRANSFORMERS, minor
 
 # Arguments for the speed or the memory of PyTorch's own loop. They are off while fit runs.
@@ -106,8 +105,6 @@ def unhonored(trainer: Any, loader: Any, switched_off: list[str]) -> Iterator[st
             "data_seed has no effect if the records are the same in every epoch, because the job then shuffles them with the "
             "argument seed"
         )
-    if args.gradient_accumulation_steps > 1:
-        yield from _of_accumulation(trainer, loader)
 
     for callback in trainer.callback_handler.callbacks:
         for event in (*_STEP_EVENTS, "on_step_end"):
@@ -117,18 +114,6 @@ def unhonored(trainer: Any, loader: Any, switched_off: list[str]) -> Iterator[st
 
     if ancestor(trainer, "trl", "SFTTrainer"):
         yield "entropy, mean_token_accuracy and num_tokens are not measured in training"
-
-
-def _of_accumulation(trainer: Any, loader: Any) -> Iterator[str]:
-    """Loss adds what depends on the loss."""
-    batches = trainer.args.gradient_accumulation_steps
-    if any(isinstance(m, BatchNorm) for m in trainer.model.modules()):
-        yield f"batch norm covers the {batches} batches of gradient_accumulation_steps at once, and needs the memory for them"
-    if trainer.args.dataloader_drop_last and (length(loader) or 0) % batches:
-        yield (
-            "dataloader_drop_last also drops the last, incomplete group of accumulated batches if the records are shuffled and "
-            "the same in every epoch, so each epoch ends a step earlier"
-        )
 
 
 def is_built_in(callback: object) -> bool:
