@@ -333,13 +333,11 @@ def test_interrupted_call_with_random_data_continues() -> None:
 def test_wrapped_pretrained_model_has_dropout() -> None:
     loaded, frozen = (nn.Sequential(nn.Linear(3, 3), nn.Dropout(rate)).eval() for rate in (0.25, 0.125))
     module = nn.Sequential(loaded, frozen.requires_grad_(False), nn.Dropout(0.375).eval())
-    with (
-        pytest.warns(UserWarning, match="module.0 .*dropout turned on"),
-        pytest.warns(UserWarning, match="module.1 .*frozen"),
-    ):
+    with pytest.warns(UserWarning, match="module.0 .*dropout turned on") as caught:
         job = lockstep.torch.save("job", data=PLAIN, batch_size=4, **arguments(module, first_output)).read_text()
     assert job.count('"dropout"') == job.count('"rate": 0.25') == 1
     assert not loaded[1].training
+    assert not any("module.1" in str(warning.message) for warning in caught)
 
 
 def test_comparison_has_the_precision_of_the_job() -> None:
