@@ -1,6 +1,6 @@
 """Tries lockstep's rules for columns and splits on tables from Rdatasets.
 
-`rules` validates 220 tables with a random target, and 20 panels. It prints each column that is ignored, each split
+`rules` validates a sample of 220 tables with a random target, and 20 panels. It prints each column that is ignored, each split
 that is not drawn row by row, each column whose new values are measured, and each table that is refused.
 
 `panels` withholds a third of each panel's groups from the file, and trains on the rest. It compares the scores that
@@ -51,7 +51,9 @@ PANELS = {
 
 
 def read(name: str) -> pd.DataFrame:
-    return rdatasets.data(*name.split("/")).drop(columns="rownames", errors="ignore")
+    """Returns a table, which is empty if the package lists it but lacks it."""
+    rows = rdatasets.data(*name.split("/"))
+    return pd.DataFrame() if rows is None else rows.drop(columns="rownames", errors="ignore")
 
 
 def tables() -> Iterator[tuple[str, pd.DataFrame, str]]:
@@ -93,9 +95,11 @@ def findings(report: dict[str, Any]) -> Iterator[tuple[str, str]]:
         yield "groups not measured" if "unmeasured" in groups else "groups measured", f"{groups['column']} ({groups['values']})"
 
 
-def rules(program: str, folder: Path) -> None:
+def rules(program: str, folder: Path, names: list[str]) -> None:
     fired: Counter[str] = Counter()
     for name, rows, target in tables():
+        if names and name not in names:
+            continue
         rows.to_csv(folder / "table.csv", index=False)
         # With --gradients, validate computes one step instead of timing many.
         found = set(findings(run(program, folder, "validate", "table.csv", "--target", target, "--gradients", "step.safetensors")))
@@ -140,15 +144,12 @@ def panels(program: str, folder: Path, names: list[str]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("what", choices=["rules", "panels"])
-    parser.add_argument("names", nargs="*", metavar="PANEL", help="the panels to train (default: all)")
+    parser.add_argument("names", nargs="*", metavar="TABLE", help="the tables, such as AER/Guns (default: all)")
     parser.add_argument("--lockstep", default="lockstep", help="the program")
     args = parser.parse_args()
     program = os.path.abspath(args.lockstep) if os.sep in args.lockstep else args.lockstep
     with tempfile.TemporaryDirectory() as folder:
-        if args.what == "rules":
-            rules(program, Path(folder))
-        else:
-            panels(program, Path(folder), args.names)
+        {"rules": rules, "panels": panels}[args.what](program, Path(folder), args.names)
 
 
 if __name__ == "__main__":
