@@ -109,6 +109,7 @@ nav:
           - bench/results/images.md
           - bench/results/default-models.md
           - bench/results/text-heads.md
+          - bench/results/groups.md
           - bench/results/multi-label.md
           - bench/results/serving.md
           - bench/results/recovery.md
