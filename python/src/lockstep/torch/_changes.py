@@ -16,6 +16,7 @@ from typing import Any
 from torch import Tensor, nn
 from torch.utils.data import DataLoader
 
+from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._modes import following_modes, in_modes, modes_of
 from lockstep.torch._capture._variables import ABSENT, ELEMENTS, Elements, Snapshot, Variable, same
@@ -89,8 +90,8 @@ class Monitor:
         return self._records is not None and (now := self._probe()) not in (None, self._records) and now == self._probe()
 
     @contextmanager
-    def watching(self, snapshot: Snapshot, *, read_ahead: bool, goes_on: bool, thorough: bool) -> Iterator[Change]:
-        """Surround a callback. read_ahead means that the job has later batches already, and goes_on that it has further steps.
+    def watching(self, snapshot: Snapshot, step: int, *, read_ahead: bool, goes_on: bool, thorough: bool) -> Iterator[Change]:
+        """Surround the callback after a step. read_ahead means that the job has later batches, and goes_on that it has further steps.
 
         Unless thorough, the loss and the records are compared only if the callback has changed something that they may read.
         """
@@ -126,6 +127,16 @@ class Monitor:
         switched = self._follow_modes(modes, left)
         if not change.of_network and (thorough or change.what or switched or kinds - {"callback"} or buffers != self._buffer_versions()):
             self._compare_loss(change, switched)
+        if "step" in kinds and not change.of_network:
+            self._check_counters(change, step)
+
+    def _check_counters(self, change: Change, step: int) -> None:
+        """A change may show only in some batches, as with `if self.current_epoch > 2 and batch_idx % 4 == 3`."""
+        try:
+            self._job.check_counters(step)
+        except InvalidJob as error:
+            change.what.append("a value that the loss reads")
+            change.obstacle = str(error)
 
     def _warn_of_hooks(self) -> None:
         """A hook may only watch, as for saliency maps, so the training goes on."""

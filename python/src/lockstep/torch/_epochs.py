@@ -235,7 +235,7 @@ class Epochs:
 
         follower, failure, loss = own.follower, None, epoch.metrics.get("train_loss")
         read_ahead = not self._preview or self._preview.stream.position > position
-        with self._monitor.watching(relay.snapshot(), read_ahead=read_ahead, goes_on=not is_last, thorough=thorough) as change:
+        with self._monitor.watching(relay.snapshot(), step, read_ahead=read_ahead, goes_on=not is_last, thorough=thorough) as change:
             try:
                 _call_all(callbacks, epoch)
             except BaseException as error:

@@ -222,6 +222,12 @@ class Job:
         with self.step.plainly(), in_modes(self.modes):
             return self._trials.difference()
 
+    def check_counters(self, done: int) -> None:
+        """Raise InvalidJob if the loss now depends on a counter in the steps that follow some steps of the job."""
+        if not self.schedule.plan:  # a plan counts other steps than the script
+            with self.step.plainly(), in_modes(self.modes):
+                self._trials.check_counters(self.schedule, done)
+
     def checksum(self, *, with_data: bool = True) -> int:
         """Tell the written job from one with other data, start weights or settings. The seed stands for the weights."""
         settings = {key: value for key, value in self._training.changed().items() if key.partition(".")[0] not in PLACEMENT}

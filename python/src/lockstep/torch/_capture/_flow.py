@@ -33,6 +33,11 @@ class Source:
         self._running = {"forward", "__call__"}  # the names of functions that are known to run
         self._parsed: dict[str, list[_Function]] = {}
 
+    def read(self) -> None:
+        """Bring the files into the cache of linecache."""
+        for file in self._files:
+            linecache.getlines(file)
+
     def value_reaches_loss(self, stack: Sequence[Call]) -> bool:
         """Follow a value that arises in the first of some calls. Each of the others has called the one before it."""
         tainted, shared = True, set[str]()

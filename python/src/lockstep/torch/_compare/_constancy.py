@@ -8,7 +8,7 @@ import pickle
 import random
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any
 
@@ -18,11 +18,12 @@ from torch import Tensor, nn
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import Step, quiet
-from lockstep.torch._capture._lines import lines_that_change, quote
+from lockstep.torch._capture._lines import line_of, lines_that_change, quote
 from lockstep.torch._capture._variables import ELEMENTS, GENERATORS, LIGHTNING, Elements, Variable
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._compare import _isolation
 from lockstep.torch._compare._assignments import check_assignments
+from lockstep.torch._compare._counters import Coverage, Questions, accepting_numbers
 from lockstep.torch._compare._reference import restored
 from lockstep.torch._compare._trace import Trace
 from lockstep.torch._feed._seeds import random_state
@@ -30,11 +31,12 @@ from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._recipe._settings import ChangesOptimizer
 from lockstep.torch._remedies import in_callback, remedy, samples_metrics
 
-Advance = Callable[[int], AbstractContextManager[object]]  # sets a counter as it would be after some steps
+Advance = Callable[[Any], AbstractContextManager[object]]  # sets a counter as it would be after an int or a Number of batches
 
 _FACTORS = (0.875, 1e-4, 10)  # for the numbers that metrics read: one that assertions tolerate, and two that cross thresholds
 _REJECTIONS = (AssertionError, ArithmeticError, LookupError, RuntimeError, ValueError, SystemExit)  # of such numbers, by the user's code
 _DRAWS = 200  # calls of a step that logs at random
+_MAX_TRIALS = 256  # with different values of the counters
 _MAX_APPENDED = 1 << 22  # items, by which a trial lets a list grow
 
 
@@ -48,6 +50,7 @@ class Trials:
         self._buffers = {name: x for name, x in tensors.items() if not isinstance(x, nn.Parameter)}
         self._objects: list[Any] = []  # that a call of the step may change
         self._patience = 0.0  # seconds, for a trial on one thread; 0 once one has failed
+        self._counters: list[Variable] = []  # of the script, with their values before and after a call
         self._has_control = False  # a trial without any condition has had the job's trace
 
     def trace(self) -> Trace:
@@ -61,24 +64,90 @@ class Trials:
 
     def check(self, schedule: Schedule) -> None:
         """Raise InvalidJob unless all trials have one trace. The step must be captured, and so have filled its caches."""
-        counters = self._check_repetition()
+        self._counters = self._check_repetition()
         self._check_metrics()
+        self.check_counters(schedule)
 
-        advances = _progress(self._step, schedule) | ({counters[0].name: partial(_advanced, counters)} if counters else {})
-        for steps in sorted({1, schedule.steps // 2, schedule.steps - 1} - {0, schedule.steps}) if advances else ():
-            if (line := self._tried(*(advance(steps) for advance in advances.values()))) is not None:
-                cause = next((name for name, advance in advances.items() if self._tried(advance(steps)) is not None), "its counters")
+    def check_counters(self, schedule: Schedule, done: int = 0) -> None:
+        """Raise InvalidJob unless the step has the job's trace for every batch that follows some steps of the job."""
+        per_step = getattr(getattr(self._step, "function", None), "batches_per_step", 1)
+        advances = _advances(self._step, schedule, self._counters, done, per_step)
+        if not advances or done >= schedule.steps:
+            return
+
+        self._step.metrics.source.read()  # a trial can open no file
+        batches = (schedule.steps - done) * per_step
+        coverage, question, failure = Coverage(batches), "", ""
+        for attempt in range(_MAX_TRIALS):
+            if not len(untried := coverage.untried()):
+                break
+            batch = int(untried[0 if attempt % 2 else -1])  # a change often shows at one end of the training
+            if (outcome := self._isolated(partial(self._try_batch, advances, batch, coverage))) is None:
+                return
+
+            question, failure = outcome["question"], failure or outcome["failure"]
+            if outcome["difference"] is not None:
+                # Find the counter and the condition that are to blame. The condition shows only against all batches.
+                alone = ((name, self._isolated(partial(self._try_batch, {name: x}, batch, Coverage(batches)))) for name, x in advances.items())
+                cause, outcome = next(((name, x) for name, x in alone if x and x["difference"] is not None), ("its counters", outcome))
+                lines = dict.fromkeys([outcome["question"], outcome["difference"]])
                 raise InvalidJob(
                     f"the loss depends on a value that changes during the training ({cause}), and would be computed differently "
-                    f"in step {steps + 1}. That is not supported, because fit traces the step only once. Keep that value "
-                    f"constant, or set it in {in_callback()}{line}"
+                    f"in step {done + batch // per_step + 1}. That is not supported, because fit traces the step only once. Keep "
+                    f"that value constant, or set it in {in_callback()}{''.join(lines)}"
                 )
+
+        if len(coverage.untried()):
+            raise InvalidJob(
+                f"the line below uses a counter that changes during the training, and fit cannot rule out that the loss depends "
+                f"on it, because it has more than {_MAX_TRIALS} values. If you only log the value, pass int(value) or "
+                f"float(value) directly to the logger. Otherwise move that code to {in_callback()}{question}"
+            )
+        if failure:
+            _warn_unchecked(failure)
+
+    def _try_batch(self, advances: Mapping[str, Advance], batch: int, coverage: Coverage) -> dict[str, Any]:
+        """Call the step with the counters of a batch, and cover all batches for which it runs the same code."""
+        questions = Questions(batch, coverage.untried(), self._step.metrics.source.value_reaches_loss)
+
+        def difference(counter: Any, recording: AbstractContextManager[None]) -> str | None:
+            with ExitStack() as stack:
+                for advance in advances.values():
+                    stack.enter_context(advance(counter))
+                stack.enter_context(recording)
+                try:
+                    return self.first.difference(self.trace())
+                except ChangesOptimizer as error:
+                    raise _isolation.Refusal(f"{error}{questions.line}") from None
+                except InvalidJob as error:  # as for a step that returns None
+                    return f"\n  {error}"
+
+        line, failure, unrecorded = None, "", None
+        with quiet(), self._step.recording(), accepting_numbers():
+            try:
+                line = difference(questions.counter, questions.recording())
+            except _isolation.Refusal:
+                raise
+            except Exception as error:  # noqa: BLE001 - the next call shows whether a Number was the cause
+                unrecorded = line_of(error)
+
+            # The second call has plain numbers. It also shows what the first one has stored for later steps.
+            try:
+                line = difference(batch, nullcontext()) if line is None else line
+            except _isolation.Refusal:
+                raise
+            except Exception as error:  # noqa: BLE001 - a branch that logs may need a file
+                failure = f"the step fails in the test process, which has no access to files or the network: {error!r}"[:500]
+
+        if unrecorded is not None and not failure:
+            questions.narrow(False, unrecorded)
+        coverage.add(questions.alike)
+        return {"difference": line, "question": questions.line, "failure": failure}
 
     def _tried(self, *conditions: AbstractContextManager[object], repeats: int = 0) -> str | None:
         """Return the difference under conditions that were made up. With repeats, look for a rare one, for two CPU seconds."""
 
         def trial() -> str | None:
-            _isolation.unshare(self._objects)
             with quiet(), self._step.recording(), ExitStack() as stack:
                 for condition in conditions:
                     stack.enter_context(condition)
@@ -87,17 +156,26 @@ class Trials:
                 except ChangesOptimizer as error:  # the conditions may suppress a ValueError
                     raise _isolation.Refusal(error) from None
 
+        return self._isolated(trial, needs_control=not repeats)
+
+    def _isolated[T](self, trial: Callable[[], T], *, needs_control: bool = True) -> T | None:
+        """Return the result of a trial in a process of its own. If there is none, warn, and return None from now on."""
+
+        def unshared() -> T:
+            _isolation.unshare(self._objects)
+            return trial()
+
         self.first.read_source()  # a trial can open no file
         if not self._patience:
             return None
 
         try:
-            if not (self._has_control or repeats) and _isolation.isolated(self._control, self._patience) is not None:
+            if needs_control and not self._has_control and _isolation.isolated(self._control, self._patience) is not None:
                 raise _isolation.Unknown(
                     "the step computes another loss in the test process, which has no access to files or the network"
                 )
-            self._has_control |= not repeats
-            return _isolation.isolated(trial, self._patience)
+            self._has_control |= needs_control
+            return _isolation.isolated(unshared, self._patience)
         except _isolation.Unknown as cause:
             if isinstance(cause, _isolation.Crashed) and self._has_control:  # the same trial without conditions has not crashed
                 raise InvalidJob(
@@ -107,11 +185,7 @@ class Trials:
                 ) from None
 
             self._patience = 0
-            warn(
-                "fit could not check whether the loss depends on a counter, the scheduler, a metric or a random number, "
-                f"because {cause}. The training will not notice if such a value changes within the step. Change it only in "
-                f"{in_callback()}"
-            )
+            _warn_unchecked(cause)
             return None
 
     def _rare_difference(self, repeats: int) -> str | None:
@@ -215,6 +289,14 @@ class Trials:
                 )
 
 
+def _warn_unchecked(cause: object) -> None:
+    warn(
+        "fit could not check whether the loss depends on a counter, the scheduler, a metric or a random number, "
+        f"because {cause}. The training will not notice if such a value changes within the step. Change it only in "
+        f"{in_callback()}"
+    )
+
+
 def _drawn(generators: Sequence[object]) -> bytes:
     return random_state() + pickle.dumps([x for x in generators if not isinstance(x, random.SystemRandom)])
 
@@ -225,19 +307,21 @@ def _is_figure(variable: Variable) -> bool:
     return isinstance(value, int | float) or getattr(value, "ndim", None) == 0 or (variable.key is ELEMENTS and isinstance(value, tuple))
 
 
-def _progress(step: Step, schedule: Schedule) -> dict[str, Advance]:
-    """Return the counters that the user's loop would advance, by their names."""
+def _advances(step: Step, schedule: Schedule, counters: Sequence[Variable], done: int, per_step: int) -> dict[str, Advance]:
+    """Return the counters that the user's loop would advance, by their names. The job has made some steps of per_step batches."""
     found: dict[str, Advance] = {}
     if schedule.scheduler is not None:
-        found["the scheduler"] = schedule.ahead
-    if advance := getattr(getattr(step, "function", None), "advance_trainer", None):
-        found["the Trainer's state"] = advance
-        return found
+        found["the scheduler"] = lambda batches: schedule.ahead(done + batches // per_step)
 
     owners = [x for m in step.modules() for x in (m, vars(m).get("_trainer"))]
     kinds = {kind for x in owners for kind in type(x).__mro__ if kind.__module__.partition(".")[0] in LIGHTNING}
-    if kinds := {kind for kind in kinds if "global_step" in vars(kind)}:
-        found["global_step or current_epoch"] = partial(_in_lightning, kinds, schedule.steps_per_epoch)
+    if advance := getattr(getattr(step, "function", None), "advance_trainer", None):
+        found["the Trainer's state"] = advance
+    elif kinds := {kind for kind in kinds if "global_step" in vars(kind)}:
+        found["global_step or current_epoch"] = lambda batches: _in_lightning(kinds, schedule.steps_per_epoch, done + batches)
+
+    if counters:
+        found[counters[0].name] = lambda batches: _advanced(counters, done * per_step + batches)
     return found
 
 

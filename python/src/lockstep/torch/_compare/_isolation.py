@@ -34,8 +34,8 @@ class Refusal(Exception):
     """A trial raises it so that isolated raises InvalidJob with the same message."""
 
 
-def isolated(trial: Callable[[], str | None], seconds: float) -> str | None:
-    """Return the result of a trial, or raise Unknown."""
+def isolated[T](trial: Callable[[], T], seconds: float) -> T:
+    """Return the result of a trial, which travels as JSON, or raise Unknown."""
     if not hasattr(os, "fork"):
         raise Unknown("this operating system does not support fork")
 
@@ -67,7 +67,7 @@ def unshare(objects: Iterable[Any]) -> None:
             x.data = x.data.clone()
 
 
-def _attempt(trial: Callable[[], str | None], seconds: float) -> bytes:
+def _attempt(trial: Callable[[], object], seconds: float) -> bytes:
     """Run a trial in a new process. Return its answer, which is empty after a crash."""
     reader, writer = os.pipe()
     with ExitStack() as cleanup:
@@ -85,7 +85,7 @@ def _attempt(trial: Callable[[], str | None], seconds: float) -> bytes:
         return os.read(reader, 1 << 16)
 
 
-def _fork(trial: Callable[[], str | None], pipe: int) -> int:
+def _fork(trial: Callable[[], object], pipe: int) -> int:
     """Start a process that writes the answer of a trial to a pipe, and return its id."""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)  # of threads
@@ -104,7 +104,7 @@ def _kill(child: int) -> None:
         os.waitpid(child, 0)
 
 
-def _answer(trial: Callable[[], str | None], pipe: int) -> tuple[str, str | None]:
+def _answer(trial: Callable[[], object], pipe: int) -> tuple[str, object]:
     try:
         _cut_off(pipe)
         return "result", trial()

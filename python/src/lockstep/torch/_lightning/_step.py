@@ -20,6 +20,7 @@ from lockstep._errors import InvalidJob
 from lockstep.torch._capture._lines import Call, quote, run_step, stack
 from lockstep.torch._capture._variables import Snapshot, is_installed
 from lockstep.torch._capture._wrappers import bypassed, replaced
+from lockstep.torch._compare._counters import lazily
 from lockstep.torch._compare._reference import WithoutRandomness, restored
 from lockstep.torch._lightning._review import derives, overrides
 from lockstep.torch._private import tree_map_only
@@ -59,12 +60,31 @@ class Step:
         if others := [name for name in self.loss_names if not _equals(values.get(name, loss), loss)]:
             self.loss_names = [name for name in self.loss_names if name not in others]
 
+    @property
+    def batches_per_step(self) -> int:
+        return self._module.trainer.accumulate_grad_batches
+
     @contextmanager
-    def advance_trainer(self, steps: int) -> Iterator[None]:
-        """Pretend that the trainer has made some more steps. The epoch stays, because fit follows changes between epochs."""
-        trainer = self._module.trainer
-        batch_index = int((steps - 1) % trainer.num_training_batches)
-        with replaced(type(trainer), "global_step", trainer.global_step + steps), replaced(self, "_batch_index", batch_index):
+    def advance_trainer(self, batches: Any) -> Iterator[None]:
+        """Pretend that the trainer has seen some more batches. The epoch stays, because fit follows changes between epochs.
+
+        batches may be a Number of a trial. It counts a short update at the end of an epoch as a full one.
+        """
+        trainer, per_step = self._module.trainer, self.batches_per_step
+        progress, length = trainer.fit_loop.epoch_loop.batch_progress, trainer.num_training_batches
+        index = total = progress.current.ready + batches
+        if not math.isinf(length):
+            rounded = math.ceil(length / per_step) * per_step
+            index = lazily(min, total % rounded, length - 1)
+            total = total // rounded * length + index
+
+        with (
+            replaced(type(trainer), "global_step", trainer.global_step + batches // per_step),
+            replaced(progress.total, "ready", progress.total.ready - progress.current.ready + total + 1),
+            replaced(progress.current, "ready", index + 1),
+            replaced(progress, "is_last_batch", index + 1 == length),
+            replaced(self, "_batch_index", index),
+        ):
             yield
 
     def _loss(self, batch: Any, log: Callable[..., None]) -> Tensor:

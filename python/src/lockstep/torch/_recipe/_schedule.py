@@ -5,6 +5,7 @@ import inspect
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -13,6 +14,7 @@ from torch.optim import lr_scheduler
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
+from lockstep.torch._compare._counters import lazily
 from lockstep.torch._recipe._function import RateFunction
 from lockstep.torch._recipe._plan import Plan
 from lockstep.torch._recipe._table import Curve
@@ -136,9 +138,13 @@ class Schedule:
             )
 
     @contextmanager
-    def ahead(self, steps: int) -> Iterator[None]:
-        """For a while, give the user's scheduler the counts and the rates that it would have after some steps. It is not stepped."""
-        calls, rates = steps // self._every, self.rates(steps + 1)
+    def ahead(self, steps: Any) -> Iterator[None]:
+        """For a while, give the user's scheduler the counts and the rates that it would have after some steps. It is not stepped.
+
+        steps may be a Number of a trial.
+        """
+        calls = steps // self._every - self._calls
+        rates = [lazily(partial(self._rate, group), steps + 1) for group in range(len(self._warmups))]
         changes: list[tuple[dict[str, Any], dict[str, Any]]] = []
         changes += [(group, {"lr": rate}) for group, rate in zip(self.optimizer.param_groups, rates, strict=True)]
         for own in _attributes(self.scheduler):
@@ -146,7 +152,7 @@ class Schedule:
             changes.append((own, {"_last_lr": rates} if "_last_lr" in own else {}))
 
         with ExitStack() as undo:
-            for owner, values in changes if calls else ():
+            for owner, values in changes:
                 undo.callback(owner.update, {name: owner[name] for name in values})
                 owner.update(values)
             yield

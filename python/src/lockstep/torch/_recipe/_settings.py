@@ -34,7 +34,7 @@ def constant_settings(optimizer: optim.Optimizer, culprit: str, advice: str = ""
     for group, old in zip(optimizer.param_groups, before, strict=False):
         new = settings_of(group)
         for key in optimizer.defaults:  # the script may keep notes of its own under other keys
-            if key in old and new.get(key) != old[key]:
+            if key in old and new.get(key) is not old[key] and new.get(key) != old[key]:
                 group[key] = old[key]
                 changed.append(key)
     if changed:

@@ -5,7 +5,8 @@ Trial calls show how the loss depends on the number of records, and on the count
 
 import copy
 import math
-from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar, Literal
 
@@ -51,11 +52,13 @@ class Loss:
         loss = self._compute(batch, formula.counts)
         return loss if formula.factor == 1 else loss * formula.factor
 
-    def advance_trainer(self, steps: int) -> AbstractContextManager[None]:
-        """Return a context in which the Trainer has made some more steps."""
+    @contextmanager
+    def advance_trainer(self, steps: Any) -> Iterator[None]:
+        """Pretend that the Trainer has made some more steps. steps may be a Number of a trial."""
         state = self._trainer.state
         step = state.global_step + steps
-        return replaced(self._trainer, "state", replace(state, log_history=[], global_step=step, epoch=step / self._steps_per_epoch))
+        with replaced(state, "global_step", step), replaced(state, "epoch", step / self._steps_per_epoch):
+            yield
 
     def _count(self, batch: Any) -> Tensor | None:
         return self._trainer._get_num_items_in_batch([batch], self._trainer.args.device)

@@ -1,0 +1,83 @@
+"""fit knows for every step whether the loss depends on a counter, and code that only logs a counter still trains."""
+
+import json
+import math
+from collections.abc import Callable
+from typing import Any
+
+import numpy as np
+import pytest
+import torch
+from test_changes import Batch, LightningModule, Script, refused
+from torch import Tensor
+from torch.optim import lr_scheduler
+
+from lockstep.torch._compare import _isolation
+
+pytestmark = pytest.mark.filterwarnings("ignore:.*will not be updated during the training", "error:fit could not check")
+
+TABLE = [1.0] * 1000
+TABLE[617] = 2.0
+
+# Each of these is 1 in the first, the middle and the last of 1,000 steps.
+FACTORS: dict[str, Callable[[Any], Any]] = {
+    "period": lambda step: 2 if step % 7 == 4 else 1,
+    "one step": lambda step: 2 if step == 617 else 1,
+    "float on the left": lambda step: 2 if 6.0 < 0.01 * step < 6.1 else 1,
+    "two conditions": lambda step: 2 if step > 600 and step % 100 == 17 else 1,
+    "tuple": lambda step: 2 if step in (617, 618) else 1,
+    "index": lambda step: [1, 1, 1, 1, 2, 1, 1][step % 7],
+    "int": lambda step: 1 + int(step // 100 == 6),
+    "NumPy": lambda step: float(np.where(step // 100 == 6, 2, 1)),
+    "text": lambda step: 2 if f"{step % 7}" == "4" else 1,
+}
+
+
+def save(factor: Callable[[Any], Any]) -> None:
+    script = Script(module := LightningModule(4, 1))
+    script.save(step=lambda batch: script.loss(batch) * factor(module.global_step), epochs=250)
+
+
+@pytest.mark.parametrize("name", FACTORS)
+def test_a_factor_that_differs_in_a_few_steps(name: str) -> None:
+    with refused("changes during the training .global_step.*lambda step"):
+        save(FACTORS[name])
+
+
+def test_a_counter_with_too_many_values_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("lockstep.torch._compare._constancy._MAX_TRIALS", 4)
+    with refused("cannot rule out.*TABLE.step"):
+        save(lambda step: TABLE[step])
+
+
+def test_the_counters_of_the_script_and_of_its_scheduler() -> None:
+    def step(batch: Batch) -> Tensor:
+        state["calls"] += 1
+        return script.loss(batch) * (2 if state["calls"] % 100 == 17 else 1)
+
+    script, state = Script(), {"calls": 0}
+    with refused("changes during the training .state.'calls'.*% 100 == 17"):
+        script.save(step=step, epochs=250)
+
+    scheduler = lr_scheduler.LambdaLR(script.optimizer, lambda step: 0.5 if step == 617 else 1)
+    with refused("changes during the training .the scheduler.*in step 618"):
+        script.save(step=lambda batch: script.loss(batch) * scheduler.get_last_lr()[0], scheduler=scheduler, scheduler_step="batch", epochs=250)
+
+
+def test_logging_needs_few_trials(monkeypatch: pytest.MonkeyPatch) -> None:
+    def step(batch: Batch) -> Tensor:
+        loss, number = script.loss(batch), module.global_step
+        print(f"{number:5d}", json.dumps({"step": number}), math.sqrt(number), torch.tensor(number), isinstance(number, int))
+        if number % 100 == 0:
+            print("%d" % number)  # noqa: UP031
+        return loss
+
+    def isolated(*arguments: Any) -> Any:
+        trials.append(arguments)
+        return original(*arguments)
+
+    trials, original = list[object](), _isolation.isolated
+    monkeypatch.setattr(_isolation, "isolated", isolated)
+    script = Script(module := LightningModule(4, 1))
+    script.save(step=step, epochs=25_000)
+    assert len(trials) <= 8
