@@ -1,10 +1,12 @@
 """Runs Trainer.fit, in which one call of fit takes the place of all epochs.
 
-A further call is needed only after a checkpoint from within an epoch, and for a training without an end.
+A further call is needed only after a checkpoint from within an epoch, for a training without an end, and after a hook has changed
+the trainer's settings, such as its optimizer.
 """
 
 import copy
 import math
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from itertools import islice
@@ -13,7 +15,7 @@ from typing import Any
 
 from torch.utils.data import IterableDataset
 
-from lockstep._errors import InvalidJob
+from lockstep._errors import Error, InvalidJob
 from lockstep._model import Model
 from lockstep._progress import say
 from lockstep._warnings import warn
@@ -28,7 +30,7 @@ from lockstep.torch._lightning._replay import Replay
 from lockstep.torch._lightning._review import UNACCUMULATED
 from lockstep.torch._lightning._step import Step
 from lockstep.torch._lower._network import Network
-from lockstep.torch._remedies import for_trainer
+from lockstep.torch._remedies import for_trainer, in_stages
 from lockstep.torch._trainer._review import length, package_of
 from lockstep.torch._training import adjusts, changed_fields
 
@@ -76,10 +78,7 @@ class _Loop:
         _review.check_hooks(trainer)
         trainer._signal_connector.teardown()  # its handler would put off SIGTERM until the job's next wait
 
-        loop = epochs.epoch_loop
-        counters = [epochs.epoch_progress, loop.batch_progress, loop.scheduler_progress, loop.automatic_optimization.optim_progress]
-        start, logged_steps = [copy.deepcopy(x.state_dict()) for x in counters], loop._batches_that_stepped
-        first_step = trainer.global_step
+        self._rewind, first_step = _rewinder(trainer), trainer.global_step
 
         # Lightning's progress bar would stand still between the job's waits, and fight with the bar of fit for the terminal.
         self._bar = trainer.progress_bar_callback
@@ -88,21 +87,15 @@ class _Loop:
             with replaced(epochs, "advance", self._run_epochs), replaced(trainer, "callbacks", others):
                 type(trainer)._run_stage(trainer)
         except BaseException as error:
-            if isinstance(error, InvalidJob) and trainer.global_step > first_step:  # the module keeps the weights of those steps
-                raise
-
-            # The module has its start weights again, so a repeated call must also count from the start.
-            for counter, state in zip(counters, start, strict=True):
-                counter.load_state_dict(state)
-            loop._batches_that_stepped = logged_steps
+            # After a refusal the module keeps its weights. Otherwise it has its start weights again, so the counts must go back too.
+            if not (isinstance(error, InvalidJob) and trainer.global_step > first_step):
+                self._rewind()
             raise
 
     def _run_epochs(self) -> None:
         """Replace the method advance of Lightning's loop over the epochs."""
         trainer = self._trainer
         self._loader, sizes = _loader_of(trainer)
-        self._accumulation = _accumulation_of(trainer, sizes)
-        self._per_epoch = 0 if math.isinf(trainer.num_training_batches) else math.ceil(trainer.num_training_batches / trainer.accumulate_grad_batches)
 
         restore = snapshot(self._loader)
         trainer.fit_loop._data_fetcher.teardown()  # Lightning has begun to read the loader, which may have started processes
@@ -121,12 +114,38 @@ class _Loop:
         self._replay = Replay(trainer, self._step, samples, sizes)
         self._replay.reach(trainer.global_step)  # a checkpoint may be from the end of an epoch
         while not self._replay.is_finished:
-            self._train()
+            changed = self._train()
+            self._rewind = _rewinder(trainer)  # the module keeps the weights of a finished call
+            if changed:
+                self._follow(changed)
         raise StopIteration  # by which Lightning's loop ends
 
-    def _train(self) -> None:
-        """Train to the end, or the rest of an epoch."""
+    def _follow(self, changed: list[str]) -> None:
+        """Prepare a further call of fit, after a hook has changed some of the trainer's settings."""
+        trainer, epochs = self._trainer, self._trainer.fit_loop
+        message = f"a hook has changed the Trainer's {' and '.join(changed)} after step {trainer.global_step}"
+        if "train_dataloader" in changed or epochs.epoch_loop.batch_progress.current.ready:
+            advice = in_stages() if "train_dataloader" in changed else "make the change in on_train_epoch_start or on_train_epoch_end"
+            raise Error(f"{message}, but the training cannot continue with that change; {advice}. The module has the weights of that step")
+
+        _review.check_hooks(trainer)
+        for loader in epochs._combined_loader.flattened:
+            sys.modules[type(epochs).__module__]._set_sampler_epoch(loader, trainer.current_epoch)
+        say(f"lockstep: {message}; the training goes on with that change")
+
+    def _changed_settings(self) -> list[str]:
+        """Return the settings that the present job does not follow. A new max_epochs can wait for the end of the epoch."""
+        changed = [] if self._replay.is_finished else _review.changed_settings(self._trainer, self._settings)
+        is_within_epoch = self._trainer.fit_loop.epoch_loop.batch_progress.current.ready > 0
+        return [] if changed == ["max_epochs"] and is_within_epoch else changed
+
+    def _train(self) -> list[str]:
+        """Train to the end, the rest of an epoch, or until a hook changes the trainer's settings. Return the names of those."""
         trainer, replay = self._trainer, self._replay
+        self._settings = _review.settings(trainer)
+        self._accumulation = _accumulation_of(trainer, _loader_of(trainer)[1])
+        self._per_epoch = 0 if math.isinf(trainer.num_training_batches) else math.ceil(trainer.num_training_batches / trainer.accumulate_grad_batches)
+
         self._first, self._has_waited = trainer.global_step, False
         epochs = trainer.max_epochs - trainer.current_epoch if trainer.max_epochs > 0 else None
         steps = trainer.max_steps - self._first if trainer.max_steps > 0 else None
@@ -166,7 +185,9 @@ class _Loop:
             replay.skip(last - 1, ends_pass=False)
             replay.reach(last, ends_pass=not self._per_epoch)
         is_complete = self.model._steps == (steps or _ENDLESS * self._per_epoch)
-        replay.is_finished |= not is_complete
+        changed = self._changed_settings()
+        replay.is_finished |= not (is_complete or changed)
+        return changed
 
     def _check_network(self, network: Network) -> None:
         """Note how each job reports its loss."""
@@ -205,7 +226,7 @@ class _Loop:
         replay.reach(step, ends_pass=ends_pass, rates=lambda step: epoch._rates(step - first))
         if self._bar and getattr(self._bar, "is_enabled", True) and trainer.current_epoch > number and (metrics := trainer.progress_bar_metrics):
             say(f"Epoch {number}: {', '.join(f'{name}={value:.4g}' for name, value in metrics.items())}")
-        if replay.is_finished:
+        if replay.is_finished or self._changed_settings():
             epoch.stop()
 
 
@@ -221,6 +242,20 @@ class _Limited:
 
     def __iter__(self) -> Iterator[Any]:
         return (batch for batch, _, _ in islice(self._combined, None if math.isinf(self._length) else self._length))
+
+
+def _rewinder(trainer: Any) -> Callable[[], None]:
+    """Return a function that sets Lightning's counts of epochs, batches and steps back to their present values."""
+    loop = trainer.fit_loop.epoch_loop
+    counters = [trainer.fit_loop.epoch_progress, loop.batch_progress, loop.scheduler_progress, loop.automatic_optimization.optim_progress]
+    states, logged_steps = [copy.deepcopy(x.state_dict()) for x in counters], loop._batches_that_stepped
+
+    def rewind() -> None:
+        for counter, state in zip(counters, states, strict=True):
+            counter.load_state_dict(state)
+        loop._batches_that_stepped = logged_steps
+
+    return rewind
 
 
 def _loader_of(trainer: Any) -> tuple[Any, tuple[int, int]]:
@@ -262,7 +297,7 @@ def _accumulation_of(trainer: Any, sizes: tuple[int, int]) -> Accumulation | Non
 
 def _recorded_scheduler(trainer: Any, *, whole_epochs: bool) -> Any:
     """Return the configuration of the scheduler whose rates fit records ahead, or None. Lightning steps all others."""
-    configs = list(trainer.lr_scheduler_configs)
+    configs = [x for x in trainer.lr_scheduler_configs if x.scheduler.optimizer is trainer.optimizers[0]]  # a hook may have replaced it
     if scheduler := _review.stepped_scheduler(trainer.lightning_module):
         configs.append(SimpleNamespace(scheduler=scheduler, interval="step", frequency=1, reduce_on_plateau=False))
 
@@ -286,6 +321,7 @@ def _intervals(trainer: Any, per_epoch: int) -> list[int]:
     """Return the numbers of steps after whose multiples Lightning needs the weights, apart from the ends of the epochs."""
     found = [x._every_n_train_steps for x in trainer.checkpoint_callbacks if _review.derives(x, "ModelCheckpoint")]
     found.append(trainer.min_steps)
+    progress = trainer.fit_loop.epoch_loop.batch_progress
 
     # These count batches. Unless the third value is true, they start again in each epoch.
     counts = [("the scheduler's frequency", x.frequency, False) for x in trainer.lr_scheduler_configs if x.interval == "step" and x.reduce_on_plateau]
@@ -295,7 +331,8 @@ def _intervals(trainer: Any, per_epoch: int) -> list[int]:
         if batches == trainer.num_training_batches:
             continue
         steps, rest = divmod(batches, trainer.accumulate_grad_batches)
-        if rest or (is_global and per_epoch and trainer.num_training_batches % trainer.accumulate_grad_batches):
+        has_short_updates = per_epoch and trainer.num_training_batches % trainer.accumulate_grad_batches
+        if rest or (is_global and (has_short_updates or (progress.total.ready - progress.current.ready) % trainer.accumulate_grad_batches)):
             if name != "val_check_interval" or not per_epoch:
                 raise InvalidJob(
                     f"{name} would pause the training in the middle of a gradient accumulation, which is not supported; "
@@ -308,7 +345,10 @@ def _intervals(trainer: Any, per_epoch: int) -> list[int]:
             found.append(1)
             continue
 
-        found.append(steps if is_global else math.gcd(steps, per_epoch) if per_epoch else 1)
+        # The intervals count from step 0, but earlier epochs may have had another accumulate_grad_batches.
+        steps_seen = (progress.total if is_global else progress.current).ready // trainer.accumulate_grad_batches
+        offset = trainer.global_step - steps_seen
+        found.append(math.gcd(steps, offset) if is_global else math.gcd(steps, per_epoch, offset) if per_epoch else 1)
         if found[-1] < steps:
             warn(
                 f"the training will be slow: {name} does not divide the number of batches in an epoch, so the job must pause "

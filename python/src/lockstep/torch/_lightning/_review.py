@@ -42,7 +42,6 @@ _CLEARS_GRADIENTS = re.compile(r"super\([\w, ]*\)\.optimizer_zero_grad\([\w, =*]
 # Lightning's callbacks that have batch hooks, but leave the training alone.
 _WATCHERS = ("ProgressBar", "ModelCheckpoint", "LearningRateMonitor", "DeviceStatsMonitor", "Timer")
 _REFUSED_CALLBACKS = {
-    "GradientAccumulationScheduler": "pass a constant accumulate_grad_batches to the Trainer",
     "StochasticWeightAveraging": "update a torch.optim.swa_utils.AveragedModel in on_train_epoch_end",
     "WeightAveraging": "update a torch.optim.swa_utils.AveragedModel in on_train_epoch_end",
     "OnExceptionCheckpoint": "run the script again after an interruption, and fit continues from its own checkpoint",
@@ -59,6 +58,23 @@ def overrides(owner: object, method: str) -> bool:
     function = getattr(owner, method, None)
     is_default = getattr(function, "__module__", "").endswith((".core.hooks", ".core.module", ".callbacks.callback"))
     return function is not None and not (is_default and package_of(function) in LIGHTNING)
+
+
+def settings(trainer: Any) -> dict[str, Any]:
+    """Return what Lightning's loop reads of a trainer to decide how it trains, and when it needs the weights."""
+    plain = ("gradient_clip_val", "gradient_clip_algorithm", "accumulate_grad_batches", "max_epochs", "max_steps", "min_steps")
+    validation = ("enable_validation", "val_check_batch", "check_val_every_n_epoch")
+    return {name: getattr(trainer, name) for name in (*plain, *validation)} | {
+        "optimizers": list(trainer.optimizers),
+        "lr_scheduler_configs": [(x.scheduler, x.interval, x.frequency, x.monitor) for x in trainer.lr_scheduler_configs],
+        "callbacks": list(map(id, trainer.callbacks)),
+        "automatic_optimization": trainer.lightning_module.automatic_optimization,
+        "train_dataloader": (id(trainer.fit_loop._combined_loader), trainer.num_training_batches),
+    }
+
+
+def changed_settings(trainer: Any, before: Mapping[str, Any]) -> list[str]:
+    return [name for name, value in settings(trainer).items() if value != before[name]]
 
 
 def stepped_scheduler(module: Any) -> LRScheduler | None:

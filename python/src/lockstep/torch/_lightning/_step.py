@@ -22,8 +22,9 @@ from lockstep.torch._capture._variables import Snapshot, is_installed
 from lockstep.torch._capture._wrappers import bypassed, replaced
 from lockstep.torch._compare._counters import lazily
 from lockstep.torch._compare._reference import WithoutRandomness, restored
-from lockstep.torch._lightning._review import derives, overrides
+from lockstep.torch._lightning._review import changed_settings, derives, overrides, settings
 from lockstep.torch._private import tree_map_only
+from lockstep.torch._recipe._settings import ChangesOptimizer
 from lockstep.torch._trainer._loss import is_same
 from lockstep.torch._trainer._review import ancestor, package_of
 
@@ -89,6 +90,7 @@ class Step:
 
     def _loss(self, batch: Any, log: Callable[..., None]) -> Tensor:
         module, trainer = self._module, self._module.trainer
+        before, was_stopping = settings(trainer), trainer.should_stop
         with ExitStack() as undo:
             undo.enter_context(self._metrics.replaced())
             undo.enter_context(replaced(trainer.fit_loop.epoch_progress.current, "completed", self.epoch))
@@ -98,6 +100,11 @@ class Step:
             if any(overrides(owner, hook) for owner in (module, trainer.datamodule) for hook in _TRANSFER_HOOKS):
                 batch = module._apply_batch_transfer_handler(module._on_before_batch_transfer(batch))
             result = module.training_step(*trainer.fit_loop.epoch_loop._build_kwargs({}, batch, self._batch_index).values())
+
+        if changed := changed_settings(trainer, before) + ["should_stop"] * (trainer.should_stop != was_stopping):
+            raise ChangesOptimizer(
+                f"training_step changes the Trainer's {changed[0]}, but workers run no Python code; move that to on_train_epoch_end"
+            )
 
         loss = result.get("loss") if isinstance(result, Mapping) else result
         if not isinstance(loss, Tensor):
