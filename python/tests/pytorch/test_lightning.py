@@ -616,6 +616,11 @@ class Centered(Classifier):
         return (scores - scores.mean(0)).square().sum()
 
 
+class Skipping(Classifier):
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        return None if batch_idx == 3 else super().training_step(batch, batch_idx)
+
+
 def with_factor(factor: Callable[..., Any]) -> type:
     def training_step(self: Any, batch: Any, batch_idx: int) -> Any:
         scores = self.net(batch[0])
@@ -636,7 +641,6 @@ REFUSALS = {
     "Averaging.on_train_batch_end is not supported.*more than log": {"callbacks": lambda: [Averaging()]},
     "overrides optimizer_step.*LambdaLR": {"kind": type("Warm", (Classifier,), {"optimizer_step": lambda *_: None})},
     "StochasticWeightAveraging.*AveragedModel": {"callbacks": lambda: [pl.callbacks.StochasticWeightAveraging(0.01)]},
-    "GradientAccumulationScheduler.*constant": {"callbacks": lambda: [pl.callbacks.GradientAccumulationScheduler({1: 2})]},
     "64-true.*32-true": {"precision": "64-true"},
     "DDPStrategy.*lockstep run": {"devices": 2, "strategy": "ddp"},
     "reload_dataloaders_every_n_epochs is not supported": {"reload_dataloaders_every_n_epochs": 1},
@@ -650,7 +654,10 @@ REFUSALS = {
     "only one scheduler": {"kind": scheduled(lambda x: [{"scheduler": lr_scheduler.StepLR(x, 1), "interval": "step", "frequency": 2}])},
     "depends on a metric of torchmetrics": {"kind": with_factor(lambda _, __, correct: 2 if correct > 0.99 else 1)},
     "changes during the training": {"kind": with_factor(lambda module, *_: 2 if module.global_step > 5 else 1)},
-    "differently in step 2": {"kind": with_factor(lambda _, index, __: 1 if index else 2)},
+    "differently in step 1": {"kind": with_factor(lambda _, index, __: 1 if index else 2)},
+    "changes during the training.*% 4 == 0": {"kind": with_factor(lambda _, index, __: 2 if (index + 1) % 4 == 0 else 1)},
+    "changes during the training.*index == 4": {"kind": with_factor(lambda _, index, __: 2 if index == 4 else 1), "accumulate_grad_batches": 3},
+    "batch_idx == 3.*returned NoneType": {"kind": Skipping},
 }
 
 

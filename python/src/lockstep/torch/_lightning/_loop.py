@@ -28,6 +28,7 @@ from lockstep.torch._feed._seeds import snapshot
 from lockstep.torch._lightning import _review
 from lockstep.torch._lightning._replay import Replay
 from lockstep.torch._lightning._review import UNACCUMULATED
+from lockstep.torch._lightning._sampled import Sampled
 from lockstep.torch._lightning._step import Step
 from lockstep.torch._lower._network import Network
 from lockstep.torch._remedies import for_trainer, in_stages
@@ -107,8 +108,8 @@ class _Loop:
 
         self._sample = samples[0]
         self._step = Step(trainer, self._sample)
-        if names := [name for name in self._step.logged if name not in self._step.loss_names]:
-            _review.check_monitors(trainer, names)
+        self._sampled = Sampled(trainer, self._step)
+        if names := sorted(self._sampled.logged):
             say(f"lockstep: the workers report only the loss, so {len(samples)} sample batches are used to measure {', '.join(names)}")
 
         self._replay = Replay(trainer, self._step, samples, sizes)
@@ -223,7 +224,8 @@ class _Loop:
 
         number = trainer.current_epoch
         self._step.confirm_loss_names(self._sample)
-        replay.reach(step, ends_pass=ends_pass, rates=lambda step: epoch._rates(step - first))
+        with self._sampled.watching():
+            replay.reach(step, ends_pass=ends_pass, rates=lambda step: epoch._rates(step - first))
         if self._bar and getattr(self._bar, "is_enabled", True) and trainer.current_epoch > number and (metrics := trainer.progress_bar_metrics):
             say(f"Epoch {number}: {', '.join(f'{name}={value:.4g}' for name, value in metrics.items())}")
         if replay.is_finished or self._changed_settings():

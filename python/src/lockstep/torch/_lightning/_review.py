@@ -7,7 +7,7 @@ import inspect
 import re
 import sys
 import textwrap
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from types import CodeType, FunctionType, MethodType
 from typing import Any
@@ -23,9 +23,10 @@ from lockstep.torch._versions import OLDEST_LIGHTNING, minor
 
 PRECISIONS = {"32-true": None, "16-mixed": "mixed", "bf16-mixed": "mixed"}  # Lightning's, with those of fit
 UNACCUMULATED = "remove accumulate_grad_batches, and make the loader's batches that many times as large"
+BATCH_HOOKS = ("on_train_batch_start", "on_train_batch_end")
+VALIDATION_STARTS = ("on_validation_start", "on_validation_epoch_start")
 
 _BETWEEN_EPOCHS = "move that code to on_train_epoch_start or on_train_epoch_end"
-_BATCH_HOOKS = ("on_train_batch_start", "on_train_batch_end")
 _GRADIENT_HOOKS = ("on_before_zero_grad", "on_before_backward", "on_after_backward", "on_before_optimizer_step")
 _SAVING_HOOKS = ("state_dict", "on_save_checkpoint")
 # The methods of a module that make up an update, with the remedies for overriding them.
@@ -151,34 +152,23 @@ def check_hooks(trainer: Any) -> None:
                 f"training steps. Keep only logging in that hook, or {_BETWEEN_EPOCHS}"
             )
         _check_counters(trainer, owner, hook, counters)
-        if hook not in _BATCH_HOOKS:
+        if hook not in BATCH_HOOKS:
             warn(
                 f"the hook {title} will never be called, because the gradients are computed on the workers, and not in this "
                 "process"
             )
 
 
-def check_monitors(trainer: Any, sampled: Sequence[str]) -> None:
-    """Refuse decisions that rest on a metric of training_step which is measured only on sample batches."""
-    names = {name + suffix for name in sampled for suffix in ("", "_step", "_epoch")}
-    for owner, name in _monitors(trainer):
-        if name in names:
-            raise InvalidJob(
-                f'{type(owner).__name__} monitors "{name}" of training_step, but workers report only the loss; '
-                "monitor the loss that training_step returns, or a metric with a name of its own that validation_step logs"
-            )
-
-
-def _monitors(trainer: Any) -> list[tuple[Any, str | None]]:
+def monitors(trainer: Any) -> list[tuple[Any, str | None]]:
     """Return the callbacks and schedulers that decide by a logged metric, each with the name of its metric."""
-    monitors = [(x, x.monitor) for x in trainer.callbacks if derives(x, "EarlyStopping", "ModelCheckpoint")]
-    return monitors + [(x.scheduler, x.monitor) for x in trainer.lr_scheduler_configs if x.reduce_on_plateau]
+    callbacks = [(x, x.monitor) for x in trainer.callbacks if derives(x, "EarlyStopping", "ModelCheckpoint")]
+    return callbacks + [(x.scheduler, x.monitor) for x in trainer.lr_scheduler_configs if x.reduce_on_plateau]
 
 
 def _step_hooks(trainer: Any) -> Iterator[tuple[Any, str]]:
     """Yield the hooks that Lightning would call in every step, except for those that are known to leave the training alone."""
     for owner in (trainer.lightning_module, *trainer.callbacks):
-        for hook in (*_BATCH_HOOKS, *_GRADIENT_HOOKS):
+        for hook in (*BATCH_HOOKS, *_GRADIENT_HOOKS):
             is_known = derives(owner, "ProgressBar") or (derives(owner, *_WATCHERS) and package_of(getattr(owner, hook, None)) in LIGHTNING)
             if overrides(owner, hook) and not is_known:
                 yield owner, hook
@@ -249,7 +239,7 @@ def _check_counters(trainer: Any, callback: Any, hook: str, counters: list[str])
                     f"{hook}. Count in on_train_batch_end, or use trainer.global_step"
                 )
             metrics = {text + suffix for text in _strings_beside(function, name) for suffix in ("", "_step", "_epoch")}
-            for owner, monitor in _monitors(trainer):
+            for owner, monitor in monitors(trainer):
                 if monitor in metrics:
                     raise InvalidJob(f'{subject}, and {type(owner).__name__} monitors "{monitor}", which depends on it. {advice}')
 

@@ -7,6 +7,7 @@ other values make sure that the loss does not depend on them.
 
 import inspect
 import math
+import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
@@ -18,7 +19,7 @@ from torch import Tensor, nn
 
 from lockstep._errors import InvalidJob
 from lockstep.torch._capture._lines import Call, quote, run_step, stack
-from lockstep.torch._capture._variables import Snapshot, is_installed
+from lockstep.torch._capture._variables import ELEMENTS, Elements, Snapshot, Variable, is_installed
 from lockstep.torch._capture._wrappers import bypassed, replaced
 from lockstep.torch._compare._counters import lazily
 from lockstep.torch._compare._reference import WithoutRandomness, restored
@@ -44,7 +45,11 @@ class Step:
 
         self.logged: dict[str, tuple[Any, dict[str, Any]]] = {}
         """The value and the options of each name that training_step logs."""
+        self.collected: set[str] = set()
+        """The paths of the module's lists, sums and meters that training_step changes, such as "outputs.train"."""
         loss = self.trial(batch, self._note)
+        self.metrics = {path: m for path, m in self._module.named_modules() if id(m) in self._metrics.called}
+        """The objects of torchmetrics that training_step calls, by their paths."""
         self.loss_names = [name for name, (value, _) in self.logged.items() if _equals(value, loss)]
         self._check_metrics(batch, loss)
 
@@ -120,6 +125,7 @@ class Step:
                 return run_step(self._loss, tree_map_only(Tensor, Tensor.clone, batch), log or _ignore).item()
         finally:
             for variable in before.changes():
+                self.collected.update(_collected_paths(variable))
                 variable.undo()
 
     def _note(self, name: str, value: Any, *args: Any, **options: Any) -> None:
@@ -146,10 +152,11 @@ class Step:
 class _Metrics:
     """Stands in for the objects and functions of torchmetrics that a module may call."""
 
-    __slots__ = ("_functions", "_is_computing", "results")  # a Snapshot does not search slots
+    __slots__ = ("_functions", "_is_computing", "called", "results")  # a Snapshot does not search slots
 
     def __init__(self, module: nn.Module) -> None:
         self.results: dict[tuple[Call, ...], Any] = {}  # of the first call from each place
+        self.called: set[int] = set()  # the ids of the objects
         self._is_computing = False
 
         # A script may have imported a function by its name, call it through its package, or keep it in an attribute.
@@ -183,6 +190,7 @@ class _Metrics:
             return function(*args, **options)
 
         place = stack()
+        self.called.add(id(getattr(inspect.unwrap(function), "__self__", None)))
         if place not in self.results:
             self._is_computing = True
             try:
@@ -190,6 +198,17 @@ class _Metrics:
             finally:
                 self._is_computing = False
         return tree_map_only(Tensor, Tensor.clone, self.results[place])  # the step may change it in place
+
+
+def _collected_paths(variable: Variable) -> list[str]:
+    """Return the path of a list or a number that a step has changed, and that of its owner if that is an object such as a meter."""
+    path = re.sub(r"\['(.*?)'\]", r".\1", variable.name).removeprefix("module.")
+    is_list = isinstance(variable.new, tuple if variable.key is ELEMENTS else list)
+    value = variable.new.values if isinstance(variable.new, Elements) else variable.new
+    if not (is_list or isinstance(value, int | float) or getattr(value, "ndim", None) == 0):
+        return []
+    is_meter = variable.key is not ELEMENTS and not isinstance(variable.owner, nn.Module | dict)
+    return [path, path.rpartition(".")[0]] if is_meter else [path]
 
 
 def _ignore(*_: Any, **__: Any) -> None:

@@ -1,0 +1,131 @@
+"""fit follows hooks that change Lightning's trainer, and refuses decisions by what training_step measures."""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+import torch
+from test_lightning import Classifier, assert_same, build, compare, loader, pl, scheduled, torchmetrics, validation
+from torch.nn import functional as F
+
+import lockstep.torch
+
+
+def hook(name: str, change: Callable[[Any, Any], object]) -> Callable[[], list[Any]]:
+    """Return callbacks that make a change in the second epoch."""
+
+    def method(_: object, trainer: Any, module: Any) -> None:
+        if trainer.current_epoch == 1:
+            change(trainer, module)
+
+    return lambda: [type("Changing", (pl.Callback,), {name: method})()]
+
+
+def replace_optimizer(trainer: Any, module: Any) -> None:
+    trainer.optimizers = [torch.optim.SGD(module.parameters(), 0.01)]
+
+
+CHANGES = {
+    "optimizers": {"callbacks": hook("on_train_epoch_start", replace_optimizer)},
+    "setup_optimizers": {
+        "callbacks": hook("on_train_epoch_start", lambda trainer, _: trainer.strategy.setup_optimizers(trainer)),
+        "kind": scheduled(lambda x: [torch.optim.lr_scheduler.StepLR(x, 1, 0.5)]),
+    },
+    "clipping": {"callbacks": hook("on_validation_end", lambda trainer, _: setattr(trainer, "gradient_clip_val", 0.05))},
+    "more epochs": {"callbacks": hook("on_train_epoch_end", lambda trainer, _: setattr(trainer.fit_loop, "max_epochs", 3)), "max_epochs": 2},
+    "max_steps": {"callbacks": hook("on_train_epoch_start", lambda trainer, _: setattr(trainer.fit_loop.epoch_loop, "max_steps", 8))},
+    "accumulation": {"callbacks": lambda: [pl.callbacks.GradientAccumulationScheduler({0: 2, 1: 1})], "val_check_interval": 2},
+}
+
+
+@pytest.mark.parametrize("case", CHANGES)
+def test_a_hook_changes_the_trainer(case: str) -> None:
+    assert_same(*compare(**CHANGES[case]), "val_loss")
+
+
+def test_a_change_within_an_epoch_keeps_the_weights() -> None:
+    theirs, module = build("theirs", max_steps=9)
+    theirs.fit(module, loader())
+
+    trainer, ours = build("ours", callbacks=hook("on_validation_end", replace_optimizer), val_check_interval=3)
+    with pytest.raises(lockstep.Error, match="changed the Trainer's optimizers after step 9"):
+        lockstep.torch.fit(trainer, ours, loader(), validation())
+    torch.testing.assert_close(ours.state_dict(), module.state_dict(), atol=2e-5, rtol=0)
+
+
+class Measuring(Classifier):
+    """It measures both stages in several ways. prefix is part of a logged name that the source does not show."""
+
+    def __init__(self, prefix: str) -> None:
+        super().__init__()
+        self.prefix, self.hits, self.outputs = prefix, 0, {"train": [], "val": []}
+        self.accuracy = torchmetrics.Accuracy("multiclass", num_classes=3)
+        self.shared = self.accuracy.clone()
+        self.train_metrics = torchmetrics.MetricCollection({"f1": torchmetrics.F1Score("multiclass", num_classes=3)}, prefix="train_")
+
+    def shared_step(self, batch: Any, stage: str) -> Any:
+        scores = self.net(batch[0])
+        self.shared.update(scores, batch[1])
+        self.outputs[stage].append((scores.argmax(1) == batch[1]).float().mean())
+        return scores
+
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        scores = self.shared_step(batch, "train")
+        self.accuracy(scores, batch[1])
+        self.train_metrics.update(scores, batch[1])
+        self.hits += (scores.argmax(1) == batch[1]).sum().item()
+        return F.cross_entropy(scores, batch[1])
+
+    def validation_step(self, batch: Any, batch_idx: int) -> None:
+        self.log("val_loss", F.cross_entropy(self.shared_step(batch, "val"), batch[1]))
+
+    def on_validation_epoch_start(self) -> None:
+        self.shared.reset()
+
+    def on_validation_epoch_end(self) -> None:
+        self.log_dict({"val_acc": self.shared.compute(), "val_hits": torch.stack(self.outputs["val"]).mean()})
+        self.outputs["val"].clear()
+
+    def percent(self) -> Any:
+        return 100 * self.accuracy.compute()
+
+    def on_train_epoch_end(self) -> None:
+        self.has_trained = True
+        percent = self.percent()
+        self.log("train_acc", percent)
+        self.log(f"{self.prefix}_acc", percent)
+        self.log("train_hits", float(self.hits))
+        self.log("train_mean", torch.stack(self.outputs["train"]).mean())
+        self.log_dict(self.train_metrics.compute())
+        self.accuracy.reset()
+
+
+def monitoring(*names: str) -> dict[str, Any]:
+    return {"kind": lambda: Measuring("named"), "callbacks": lambda: [pl.callbacks.EarlyStopping(name, mode="max", patience=1) for name in names]}
+
+
+@pytest.mark.parametrize("name", ["train_acc", "train_hits", "train_mean", "train_f1", "named_acc"])
+def test_a_sampled_monitor_is_refused(name: str) -> None:
+    trainer, module = build("ours", **monitoring(name))
+    with pytest.raises(lockstep.InvalidJob, match=f'EarlyStopping monitors "{name}"'):
+        lockstep.torch.fit(trainer, module, loader(), validation())
+    assert hasattr(module, "has_trained") == (name == "named_acc")  # only that name is not spelled out in the source
+
+
+def test_validation_metrics_beside_sampled_ones_may_be_monitored() -> None:
+    assert_same(*compare(**monitoring("val_acc", "val_hits", "val_loss")), "val_acc", "val_hits")
+
+
+class Impatient(pl.Callback):
+    bad_epochs = 0
+
+    def on_train_epoch_start(self, trainer: Any, module: Any) -> None:
+        if trainer.callback_metrics.get("train_acc", 0) < 50:
+            self.bad_epochs += 1
+        if self.bad_epochs > 2:
+            trainer.should_stop = True
+
+
+def test_a_callback_that_decides_by_a_sampled_metric_is_refused() -> None:
+    with pytest.raises(lockstep.InvalidJob, match="(?s)Impatient.on_train_epoch_start changes the training.*should_stop = True"):
+        lockstep.torch.fit(*build("ours", lambda: Measuring("named"), lambda: [Impatient()]), loader(), validation())
