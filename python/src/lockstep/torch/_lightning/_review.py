@@ -16,7 +16,7 @@ from torch.optim.lr_scheduler import LRScheduler
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
-from lockstep.torch._capture._flow import only_logs
+from lockstep.torch._capture._hooks import hook_only_logs
 from lockstep.torch._capture._variables import LIGHTNING, is_installed
 from lockstep.torch._trainer._review import ancestor, package_of
 from lockstep.torch._versions import OLDEST_LIGHTNING, minor
@@ -174,30 +174,16 @@ def _step_hooks(trainer: Any) -> Iterator[tuple[Any, str]]:
                 yield owner, hook
 
 
-def _only_logs(function: Any, module: Any, counters: list[str], callers: tuple[Any, ...] = ()) -> bool:
-    """Judge a hook by its source, and by that of the script's own functions which it calls.
+def _only_logs(function: Any, module: Any, counters: list[str]) -> bool:
+    """Judge a hook. A callback may also update its own numbers, whose names are added to counters, for _check_counters."""
 
-    A callback may also update its own numbers. Their names are added to counters, for _check_counters.
-    """
-    try:
-        source = ast.parse(textwrap.dedent(inspect.getsource(function)))
-    except (OSError, TypeError, SyntaxError):  # the source is not available
-        return False
-
-    # The first parameter of a method is its object. Any other may be the module.
-    owner = getattr(function, "__self__", None)
-    names = function.__globals__ | dict.fromkeys(inspect.signature(function).parameters, module) | {"self": owner}
-    called = [_resolved(node.func, names) for node in ast.walk(source) if isinstance(node, ast.Call)]
-    own = [x for x in called if (inspect.isfunction(x) or inspect.ismethod(x)) and not is_installed(x) and x not in (function, *callers)]
-
-    def is_counter(name: str) -> bool:
+    def is_counter(owner: Any, name: str) -> bool:
         is_number = derives(owner, "Callback") and isinstance(vars(owner).get(name), int | float)
         if is_number and name not in counters:
             counters.append(name)
         return is_number
 
-    is_harmless = only_logs(source, may_return=bool(callers), is_statistic=is_counter)
-    return is_harmless and all(_only_logs(x, module, counters, (*callers, function)) for x in own)
+    return hook_only_logs(function, module, is_counter)
 
 
 def _check_counters(trainer: Any, callback: Any, hook: str, counters: list[str]) -> None:
@@ -272,11 +258,3 @@ def _readers(code: CodeType, attribute: str) -> Iterator[str]:
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
             yield from _readers(constant, attribute)
-
-
-def _resolved(node: ast.expr, names: Mapping[str, Any]) -> Any:
-    """Return the object that a dotted name such as self.ema.update stands for, or None."""
-    if isinstance(node, ast.Attribute):
-        with suppress(Exception):  # a property may need a running training
-            return getattr(_resolved(node.value, names), node.attr)
-    return names.get(node.id) if isinstance(node, ast.Name) else None
