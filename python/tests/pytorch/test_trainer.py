@@ -367,7 +367,7 @@ def test_random_sampler_and_a_short_update() -> None:
 
 class Watcher(transformers.TrainerCallback):
     def on_pre_optimizer_step(self, *_: Any, **__: Any) -> None:
-        pytest.fail("called")
+        raise AssertionError("called")
 
 
 def test_names_what_it_does_not_honor() -> None:
@@ -409,6 +409,7 @@ def with_batch_norm() -> Any:
         (lambda: language_model(loss_type="dft"), "loss_type"),
         (lambda: with_loss(lambda x, *_: -(x @ x.T).log_softmax(1).diagonal().mean()), "in-batch negatives"),
         (lambda: with_loss(lambda x, y, _, state: F.cross_entropy(x, y) * (1 + state.global_step)), "(?s)changes during the training.*global_step"),
+        (lambda: with_loss(lambda x, y, _, state: F.cross_entropy(x, y) * (2 if state.global_step == 4 else 1), gradient_accumulation_steps=1), "differently in step 5"),
         (lambda: language_model(neftune_noise_alpha=5), "neftune_noise_alpha"),
         (with_batch_norm, "batch normalization is not supported with gradient accumulation.*gradient_accumulation_steps=1"),
         (lambda: with_loss(LOSSES["partly counted"], per_device_train_batch_size=5), "how that is split into batches"),

@@ -29,7 +29,7 @@ from lockstep.torch._feed._seeds import Generators
 from lockstep.torch._interruption import qualified
 from lockstep.torch._job import job_name
 from lockstep.torch._recipe._schedule import Schedule, is_plateau
-from lockstep.torch._remedies import for_trainer
+from lockstep.torch._remedies import for_trainer, in_stages
 from lockstep.torch._trainer import _batches, _resuming, _review
 from lockstep.torch._trainer._history import History
 from lockstep.torch._trainer._loss import Loss
@@ -120,6 +120,7 @@ class _Loop:
         self.model: Model | None = None
         self.is_last = False  # the present job has all remaining steps
         self._cursor: Cursor | None = None  # of the checkpoint
+        self._obstacle = ""  # a change by a callback that has ended the job
 
     def run(self, *, epoch: int, train_dataloader: Any, num_update_steps_per_epoch: int, start_time: float, **more: Any) -> None:
         """Replace Trainer._run_epoch: train to the end, or the rest of a resumed epoch."""
@@ -192,6 +193,11 @@ class _Loop:
                     raise InvalidJob(_NEFTUNE) from None
                 raise
 
+        if self._obstacle:
+            raise Error(
+                f"{self._obstacle}, but the training cannot continue with that change; {in_stages()}. The model has the weights of "
+                "that step"
+            )
         if self.model._replaced and (args.eval_strategy, args.save_strategy) != ("no", "no"):
             raise Error(
                 "another call has taken over this training, and runs its evaluations and saves its checkpoints; use the model "
@@ -230,6 +236,7 @@ class _Loop:
         )
 
     def _after_step(self, epoch: Epoch) -> object:
+        self._settings = _review.settings(self._trainer)
         self._reports.end_step(epoch.step, epoch.metrics)
 
         before, self._last_step = min(self._last_step, epoch.step - 1), epoch.step
@@ -237,6 +244,7 @@ class _Loop:
         return self._users_turn(self._users.on_step if is_due else None, epoch)
 
     def _after_epoch(self, epoch: Epoch) -> object:
+        self._settings = _review.settings(self._trainer)
         self._reports.end_epoch(epoch.step, epoch.metrics, epoch.number)
         return self._users_turn(self._users.on_epoch, epoch)
 
@@ -244,6 +252,11 @@ class _Loop:
         """Run a callback of fit, and let job and Trainer stop together."""
         trainer, step = self._trainer, self._first_step + epoch.step
         result = callback(epoch) if callback else None
+        changed = [name for name, value in _review.settings(trainer).items() if value != self._settings[name]]
+        if changed and not trainer.control.should_training_stop:
+            self._obstacle = f"a callback has changed the Trainer's {changed[0]} after step {step}"
+            trainer.control.should_training_stop = True
+            epoch.stop()
         if trainer.control.should_training_stop and trainer.state.global_step <= step < trainer.state.max_steps:
             epoch.stop()
         trainer.control.should_training_stop |= epoch._stopped

@@ -1,11 +1,14 @@
 """Names what a job does not honor of a Trainer. Whatever would change the model is refused."""
 
+import inspect
 import sys
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
+from lockstep.torch._capture._hooks import hook_only_logs
 from lockstep.torch._feed._seeds import was_seeded
 from lockstep.torch._versions import OLDEST_TRANSFORMERS, minor
 
@@ -66,10 +69,48 @@ def check(trainer: Any) -> None:
         if getattr(args, argument, None):
             raise InvalidJob(f"the Trainer's argument {argument} is not supported; remove it")
 
+    for callback in trainer.callback_handler.callbacks:
+        for event in filter(partial(_acts, trainer, callback), _STEP_EVENTS):
+            raise InvalidJob(
+                f"{type(callback).__name__}.{event} is not supported, because it seems to do more than log, and workers cannot "
+                "run Python code within a step. Keep only logging in that method, or move its code to on_step_end or on_epoch_end"
+            )
+
     if args.world_size > 1:
         raise InvalidJob(f"the Trainer runs in {args.world_size} processes; to train once on all machines, put `lockstep run --` before `python`")
     if args.device.type != "cpu":
         raise InvalidJob(f"the Trainer has its model on {args.device}; add use_cpu=True to its arguments")
+
+
+def _acts(trainer: Any, callback: Any, event: str) -> bool:
+    """Report whether an event of a callback may change the training.
+
+    A callback may keep attributes, such as timestamps, if all of its events only log, and the loss does not read those attributes.
+    """
+    if is_built_in(callback) or package_of(getattr(callback, event)) == "transformers":
+        return False
+
+    kinds = {kind for x in (trainer, *trainer.model.modules()) for kind in type(x).__mro__ if package_of(kind) not in ("transformers", "torch")}
+    functions = filter(inspect.isfunction, [trainer.compute_loss_func, *(x for kind in kinds for x in vars(kind).values())])
+    loss_reads = {name for function in functions for name in function.__code__.co_names}
+
+    def only_logs(name: str, *, keeps_attributes: bool) -> bool:
+        def is_statistic(owner: Any, attribute: str) -> bool:
+            return keeps_attributes and owner is callback and attribute not in loss_reads
+
+        return hook_only_logs(getattr(callback, name), trainer.model, is_statistic, may_return=True)
+
+    events = [name for name in dir(callback) if name.startswith("on_") and package_of(getattr(callback, name)) != "transformers"]
+    return not (only_logs(event, keeps_attributes=False) or all(only_logs(name, keeps_attributes=True) for name in events))
+
+
+def settings(trainer: Any) -> dict[str, Any]:
+    """Return what the Trainer's loop reads in every epoch, and what a job cannot take over from a callback."""
+    return {
+        "gradient_accumulation_steps": trainer.args.gradient_accumulation_steps,
+        "max_steps": trainer.state.max_steps,
+        "should_epoch_stop": trainer.control.should_epoch_stop,
+    }
 
 
 def _check_trl(trainer: Any) -> None:
@@ -108,7 +149,9 @@ def unhonored(trainer: Any, loader: Any, switched_off: list[str]) -> Iterator[st
 
     for callback in trainer.callback_handler.callbacks:
         for event in (*_STEP_EVENTS, "on_step_end"):
-            if getattr(callback, event).__module__ not in _OWN_CALLBACKS:
+            if _acts(trainer, callback, event):
+                yield f"the training will be slow, because the workers must wait for {type(callback).__name__}.{event} after every step"
+            elif getattr(callback, event).__module__ not in _OWN_CALLBACKS:
                 outcome = "is not called" if event in _STEP_EVENTS else "is called only where the Trainer evaluates or saves, and at the end of an epoch"
                 yield f"{type(callback).__name__}.{event} {outcome}; to act at certain steps, give fit on_step= and on_step_every="
 
@@ -121,10 +164,13 @@ def is_built_in(callback: object) -> bool:
 
 
 def intervals(trainer: Any, first: int, last: int) -> list[int]:
-    """Return the numbers of steps after which a trainer evaluates or saves, if it does so between two steps."""
+    """Return the numbers of steps after which a trainer evaluates, saves or lets a callback act, if it does so between two steps."""
     found = [int(getattr(trainer.state, f"{kind}_steps")) for kind in ("eval", "save") if getattr(trainer.args, f"{kind}_strategy") == "steps"]
     if len(found) == 2 and found[0] > 0 and found[1] % found[0] == 0:  # it saves only where it evaluates
         found.pop()
+    for event, every in {"on_log": trainer.args.logging_strategy == "steps" and trainer.state.logging_steps, "on_step_end": 1}.items():
+        if any(_acts(trainer, callback, event) for callback in trainer.callback_handler.callbacks):
+            found.append(int(every))
     return [every for every in found if every > 0 and (last - 1) // every > first // every]
 
 
