@@ -116,7 +116,14 @@ class Feeder:
     def finish(self, steps: int) -> None:
         """Clean up after the last job, which has succeeded with some steps."""
         self._stream.bookmarks.remove()
-        if self._position(steps) < self._preview.total_steps():
+        position = self._position(steps)
+        if position >= self._preview.total_steps():
+            return
+
+        start = self._stream.start_of(position) if self._supervised and not position % self._per_epoch else None
+        if start and start[0] == position:  # a callback has stopped the job between two passes, so a further call goes on as a loop would
+            self._stream.abandon(start[2])
+        else:
             self._stream.abandon(self._first_state, steps)
 
     def short_records(self, step: int) -> int | None:

@@ -117,11 +117,15 @@ class Stream:
             self.ends_pass()
         return next((start for start in reversed(self._starts) if start[0] <= step), None)
 
-    def abandon(self, state: State, steps: int) -> None:
-        """Forget how far the loader has run ahead, which depends on timing. A further call gets new batches, derived from the arguments."""
+    def abandon(self, state: State, steps: int | None = None) -> None:
+        """Forget how far the loader has run ahead, which depends on timing. A further call draws from a state.
+
+        With steps, it draws from a new state that is derived from both arguments.
+        """
         self.state = state
-        with self._turn():
-            self._generators.jump(steps)
+        if steps is not None:
+            with self._turn():
+                self._generators.jump(steps)
         self._workers = dict.fromkeys(self._workers)
 
     def close(self, failure: object, *_: object) -> None:
