@@ -15,7 +15,7 @@ from typing import Any
 
 from torch.utils.data import IterableDataset
 
-from lockstep._errors import Error, InvalidJob
+from lockstep._errors import InvalidJob
 from lockstep._model import Model
 from lockstep._progress import say
 from lockstep._warnings import warn
@@ -127,7 +127,7 @@ class _Loop:
         message = f"a hook has changed the Trainer's {' and '.join(changed)} after step {trainer.global_step}"
         if "train_dataloader" in changed or epochs.epoch_loop.batch_progress.current.ready:
             advice = in_stages() if "train_dataloader" in changed else "make the change in on_train_epoch_start or on_train_epoch_end"
-            raise Error(f"{message}, but the training cannot continue with that change; {advice}. The module has the weights of that step")
+            raise InvalidJob(f"{message}, but the training cannot continue with that change; {advice}. The module has the weights of that step")
 
         _review.check_hooks(trainer)
         for loader in epochs._combined_loader.flattened:

@@ -194,7 +194,7 @@ class _Loop:
                 raise
 
         if self._obstacle:
-            raise Error(
+            raise InvalidJob(
                 f"{self._obstacle}, but the training cannot continue with that change; {in_stages()}. The model has the weights of "
                 "that step"
             )
