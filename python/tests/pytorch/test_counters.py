@@ -64,6 +64,16 @@ def test_the_counters_of_the_script_and_of_its_scheduler() -> None:
         script.save(step=lambda batch: script.loss(batch) * scheduler.get_last_lr()[0], scheduler=scheduler, scheduler_step="batch", epochs=250)
 
 
+def test_a_ramp_that_ends_within_the_first_calls_of_fit() -> None:
+    def step(batch: Batch) -> Tensor:
+        state["calls"] += 1
+        return script.loss(batch) * min(1, state["calls"] / 2)
+
+    script, state = Script(), {"calls": 0}
+    with refused("changes during the training .state.'calls'.*in step 1"):
+        script.save(step=step)
+
+
 def test_logging_needs_few_trials(monkeypatch: pytest.MonkeyPatch) -> None:
     def step(batch: Batch) -> Tensor:
         loss, number = script.loss(batch), module.global_step

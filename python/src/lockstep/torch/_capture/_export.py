@@ -90,6 +90,7 @@ class Step(nn.Module):
         self._names = {id(parameter): name for name, parameter in self.named_parameters()}
         self.autocasts = False  # some call has asked for less precision
         self.records: list[Variable] = []  # that each call changes, such as a running sum or a counter
+        self.first_values: dict[tuple[int, Any], Any] = {}  # of variables before any call, by the id of their owner and their key
         self.singly = False  # each record is a batch of its own, and the loss of several is their mean
         self.accumulation: Accumulation | None = None  # if the job needs its weights. A call then gets the records of an update
         self._keeps = False
@@ -298,6 +299,7 @@ def sample_for(step: Step, sample: Callable[[int], list[Tensor]], count: int, si
     start = step.snapshot()
     with step.recording():
         batch = _working_sample(step, sample, count, sizes)
+        step.first_values = {(id(x.owner), x.key): x.old for x in start.changes()} | step.first_values
         if start.changes():  # a cache changes only in the first call, and so does the branch for a counter's step 0
             between = step.snapshot()
             step(*(x.clone() for x in batch))

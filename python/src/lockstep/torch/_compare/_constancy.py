@@ -321,7 +321,7 @@ def _advances(step: Step, schedule: Schedule, counters: Sequence[Variable], done
         found["global_step or current_epoch"] = lambda batches: _in_lightning(kinds, schedule.steps_per_epoch, done + batches)
 
     if counters:
-        found[counters[0].name] = lambda batches: _advanced(counters, done * per_step + batches)
+        found[counters[0].name] = lambda batches: _advanced(counters, step.first_values, done * per_step + batches)
     return found
 
 
@@ -336,23 +336,31 @@ def _in_lightning(kinds: set[type], steps_per_epoch: int, steps: int) -> Iterato
 
 
 @contextmanager
-def _advanced(counters: Sequence[Variable], steps: int) -> Iterator[None]:
-    """It is only for a process of its own, so nothing is undone."""
+def _advanced(counters: Sequence[Variable], first_values: Mapping[tuple[int, Any], Any], steps: int) -> Iterator[None]:
+    """It is only for a process of its own, so nothing is undone. The counts start before fit's own calls of the step."""
     for counter in counters:
-        counter.set(_ahead(counter.old, counter.new, steps))
+        counter.set(_ahead(first_values.get((id(counter.owner), counter.key)), counter.old, counter.new, steps))
     yield
 
 
-def _ahead(old: Any, new: Any, steps: int) -> Any:
+def _ahead(first: Any, old: Any, new: Any, steps: int) -> Any:
+    """Return the value that a variable has some steps after its first one, if each step changes it as from old to new."""
+    if type(first) is not type(new) and not all(map(_is_number, (first, new))):  # the first call has created it
+        first = new
     if type(old) is tuple and type(new) is tuple and len(old) == len(new):
-        return tuple(_ahead(a, b, steps) for a, b in zip(old, new, strict=True))
+        items = zip(first if len(first) == len(new) else new, old, new, strict=True)
+        return tuple(_ahead(a, b, c, steps) for a, b, c in items)
     if type(old) is tuple and type(new) is tuple:
         gained = new[len(old) :]
-        return new + gained * min(steps, _MAX_APPENDED // max(len(gained), 1))
+        return first + gained * min(steps, _MAX_APPENDED // max(len(gained), 1))
     if type(old) is Elements and type(new) is Elements:
-        with suppress(TypeError, RuntimeError):  # flags cannot be subtracted
-            return new._replace(values=new.values + steps * (new.values - old.values))
-    return new + steps * (new - old) if all(type(x) in (int, float) or isinstance(x, np.number) for x in (old, new)) else new
+        with suppress(TypeError, RuntimeError, ValueError):  # flags cannot be subtracted
+            return new._replace(values=first.values + steps * (new.values - old.values))
+    return first + steps * (new - old) if _is_number(old) and _is_number(new) else new
+
+
+def _is_number(x: object) -> bool:
+    return type(x) in (int, float) or isinstance(x, np.number)
 
 
 def explain_branch(step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], line: str) -> None:
