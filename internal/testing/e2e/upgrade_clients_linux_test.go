@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
-// At every stage of an upgrade, the cluster gives a client of either release the model that this client trains alone.
+// At every stage of an upgrade, a resolved job of the previous release keeps its hash, whichever client submits it. A new
+// job needs upgraded machines, and then gives the model that the new client trains alone.
 func TestRollingUpgradeServesBothClients(t *testing.T) {
 	tier.From(t, tier.All)
 	previous, current := previousProgram(t), program("lockstep")
@@ -20,16 +21,27 @@ func TestRollingUpgradeServesBothClients(t *testing.T) {
 	u := newUpgrade(t, previous)
 	at := "--coordinators=" + strings.Join(u.addresses, ",")
 
-	t.Run("new client, old cluster", func(t *testing.T) { newClient.submitJobs(t, at) })
+	submitOldJob := func(t *testing.T) {
+		for _, c := range []*tableClient{newClient, oldClient} {
+			c.wantHash(t, filepath.Join(oldClient.dir, "resolved.yaml"), at, oldClient.hash)
+		}
+	}
+	t.Run("old cluster", func(t *testing.T) {
+		submitOldJob(t)
+		if out, err := newClient.command(t, "submit "+oneLineJob, at).CombinedOutput(); err == nil || !strings.Contains(string(out), "pgrade") {
+			t.Errorf("a new job is not refused with the advice to upgrade: %v\n%s", err, out)
+		}
+	})
 
 	u.restart(current, "c1", "c2", "c3")
-	t.Run("new client, old workers", func(t *testing.T) { newClient.submitJobs(t, at) })
-	t.Run("old client, old workers", func(t *testing.T) { oldClient.submitJobs(t, at) })
+	t.Run("old workers", submitOldJob)
 
 	u.restart(current, "w1", "w2", "w3")
-	t.Run("new client, new cluster", func(t *testing.T) { newClient.submitJobs(t, at) })
-	t.Run("old client, new cluster", func(t *testing.T) {
-		oldClient.submitJobs(t, at)
+	t.Run("new cluster", func(t *testing.T) {
+		submitOldJob(t)
+		newClient.wantHash(t, oneLineJob, at, newClient.hash)
+		newClient.wantHash(t, "resolved.yaml", at, newClient.hash)
+		oldClient.modelHash(t, "submit "+oneLineJob, at) // The cluster gives this job today's defaults.
 		for _, command := range []string{"nodes", "jobs", "jobs t-1", "logs t-1", "cluster backup backup", "download t-1 --out new.safetensors"} {
 			oldClient.run(t, command, at)
 		}
@@ -59,11 +71,10 @@ func newTableClient(t *testing.T, program, job string) *tableClient {
 	return c
 }
 
-func (c *tableClient) submitJobs(t *testing.T, at string) {
-	for _, job := range []string{c.job, "resolved.yaml"} {
-		if got := c.modelHash(t, "submit "+job, at); got != c.hash {
-			t.Errorf("submit %s gives %s, but train gives %s", job, got, c.hash)
-		}
+func (c *tableClient) wantHash(t *testing.T, job, at, want string) {
+	t.Helper()
+	if got := c.modelHash(t, "submit "+job, at); got != want {
+		t.Errorf("%s submit %s gives %s, but train gives %s", c.program, job, got, want)
 	}
 }
 

@@ -31,6 +31,7 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 	tier.From(t, tier.All)
 	previous, current := previousProgram(t), program("lockstep")
 	const length, short = "steps=3900", "steps=50" // 25 epochs, of which each replacement takes two
+	const oldEdition = "edition=14"                // The workers of the previous release cannot train a later one.
 	u := newUpgrade(t, previous)
 	raisesLog := u.state(u.addresses[0]).NewestLogVersion < buildinfo.LogVersion
 	id := u.submitPaced(length, "workers.min=3", "checkpoint.every=40")
@@ -43,7 +44,7 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 	// A new leader writes entries and a snapshot.
 	u.replace("c3", previous, u.kill, "can still be put back")
 	u.replace("w2", current, u.kill, "2 of 3 workers")
-	queued := u.submit(jobFile, short, "workers.min=3")
+	queued := u.submit(jobFile, short, oldEdition, "workers.min=3")
 	u.run("cluster", "backup", backup)
 
 	// The previous release is put back, leads again, and reads them.
@@ -70,7 +71,7 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 	// An old worker also trains a job that the upgraded coordinators have resolved.
 	u.terminate("w3")
 	u.launch("w3", previous)
-	u.expect(u.submit(jobFile, short, "workers.min=3"), shortHash)
+	u.expect(u.submit(jobFile, short, oldEdition, "workers.min=3"), shortHash)
 
 	if raisesLog {
 		u.refuses("c3", previous, oldData)
@@ -78,7 +79,7 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 		// The previous release continues on the data of the upgraded cluster.
 		u.restart(previous, "c1", "c2", "c3")
 		u.expect(queued, shortHash)
-		u.expect(u.submit(jobFile, short, "workers.min=3"), shortHash)
+		u.expect(u.submit(jobFile, short, oldEdition, "workers.min=3"), shortHash)
 		u.terminate("c3")
 	}
 
