@@ -93,7 +93,8 @@ func NewSubmit(r job.Reader) *cobra.Command {
 				request.AppliedOverrides = typed
 			}
 			return on.With(cmd.Context(), func(ctx context.Context, c *runner.Conn) error {
-				answer, err := c.Queue(ctx, spec, request)
+				given := &jobfile.Job{Spec: spec, Root: request.GetDataRoot()}
+				answer, err := c.QueueJob(ctx, given, request)
 				if err != nil {
 					return f.WithoutPlaces(err)
 				}
@@ -111,7 +112,7 @@ func NewSubmit(r job.Reader) *cobra.Command {
 					}
 				}
 				if (follow || model != "") && !asJSON {
-					newValues := on.MeasureNewValues(ctx, &jobfile.Job{Spec: spec, Root: request.GetDataRoot()})
+					newValues := on.MeasureNewValues(ctx, given)
 					for _, line := range runner.NewValuesLines(newValues) {
 						fmt.Fprintln(cmd.OutOrStdout(), display.OneLine(line))
 					}

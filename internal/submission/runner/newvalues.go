@@ -24,10 +24,14 @@ const newValueFolds = 5
 // It uses a cluster or a connection of its own. The user already has the first result, so a failure or an interruption
 // is only recorded as the reason why there is no second one.
 func (t Target) MeasureNewValues(ctx context.Context, given *jobfile.Job) *jobjson.NewValues {
-	if _, isTable := given.Spec.Data.Options.(*dataset.CSV); !isTable {
+	_, isTable := given.Spec.Data.Options.(*dataset.CSV)
+	if !isTable || given.Spec.Data.Test.Path != "" { // Such a job needs none, so do not read its data to find that out.
 		return nil
 	}
-	j, err := given.Resolve(ctx)
+
+	reading, end := display.Reading(ctx, t.Log)
+	j, err := given.Resolve(reading)
+	end()
 	if err != nil { // The data exist only on the cluster.
 		return nil
 	}
