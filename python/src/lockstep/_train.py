@@ -291,6 +291,7 @@ def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, wei
         child.widen_input()
 
     before = (hooks.follows or {}).get("steps", 0)
+    last_step = math.inf  # at which the supervisor has stopped the job, whose position then jumps to its end
     with steps_bar(progress, "training") if hooks.bar is None else nullcontext(hooks.bar) as shown:
         for event in child.events(feeder.has_work) if feeder else child.events():
             _note(event, reply)
@@ -301,7 +302,7 @@ def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, wei
                     hooks.on_link(link)
                 case {"progress": state}:
                     shown.total = state["steps"] if hooks.bar is None else max(before + state["steps"], shown.total or 0)
-                    shown.n = round(before + state["step"], 2)
+                    shown.n = round(before + min(state["step"], last_step), 2)
                     doing = f"{hooks.name_epoch(state['epoch'])}, {state['training']}" if hooks.name_epoch and "epoch" in state else state["doing"]
                     set_status(shown, doing)
                     log_steps(shown, doing)
@@ -314,7 +315,9 @@ def _follow(child: Child, reply: Reply, progress: bool | None, hooks: Hooks, wei
                         hooks.logger(_losses(epoch))
                     stop = hooks.supervisor(epoch["epoch"] + 1, epoch["global_step"], _metrics(epoch), weights, not epoch.get("partial"))
                     child.send("stop" if stop else "continue")
-                    if feeder and not stop:
+                    if stop:
+                        last_step = epoch["global_step"]
+                    elif feeder:
                         feeder.passed(epoch["global_step"])
                 case {"feed": request} if feeder:
                     feeder.request(request)

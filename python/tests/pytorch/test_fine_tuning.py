@@ -44,6 +44,7 @@ def test_unfreezing_in_stages(monkeypatch: pytest.MonkeyPatch, capsys: pytest.Ca
     assert "stopped" not in shown
     progress = {(int(step), int(epoch)) for step, epoch in re.findall(r"step (\d+)/24, epoch (\d+)/4, loss", shown)}
     assert progress >= {(6, 1), (12, 2), (24, 4)}
+    assert all(step <= 6 * epoch + 6 for step, epoch in progress), "the bar must not jump to the end of a stopped job"
     assert set(re.findall(r"epoch \d+/(\d+)", shown)) == {"4"}
 
 
