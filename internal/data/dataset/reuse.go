@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/recordstore"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/tokenizer"
@@ -110,6 +111,8 @@ type prepared struct {
 	Summary   *Summary       `json:"summary"`
 	Sample    []Piece        `json:"sample,omitempty"` // Summary.Train.Sample, which the summary's JSON omits
 	Prefix    finding.Prefix `json:"prefix,omitzero"`  // the prefix of Summary.Train, likewise
+	// Targets holds the weighted totals of the training targets, likewise. The resolver derives the loss's weights from them.
+	Targets map[string]stats.Totals `json:"targets,omitempty"`
 }
 
 // withColumns returns a copy of r in which every manifest has the given fitted columns. The columns are removed before
@@ -153,6 +156,7 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 	result, err := withSpill(&p.spec, func() (r prepared, err error) {
 		if r.Manifests, r.Summary, err = p.run(ctx); err == nil {
 			r.Sample, r.Prefix = r.Summary.Train.Sample(), *finding.PrefixOf(r.Summary.Train)
+			r.Targets = core.NotesOf(r.Summary.Train).Targets
 		}
 		return r, err
 	})
@@ -204,6 +208,7 @@ func (p *preparation) find(ctx context.Context, key string) (*prepared, error) {
 	}
 	p.attachTokenizers(all...)
 	core.NotesOf(found.Summary.Train).Sample = found.Sample
+	core.NotesOf(found.Summary.Train).Targets = found.Targets
 	*finding.PrefixOf(found.Summary.Train) = found.Prefix
 	return &found, nil
 }

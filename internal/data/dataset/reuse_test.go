@@ -84,7 +84,7 @@ func (s sample) inspect(ctx context.Context, t *testing.T, d Decoding, adapt ...
 	if err != nil {
 		t.Error(err)
 	}
-	return prepared{all, seen, seen.Train.Sample(), *finding.PrefixOf(seen.Train)}
+	return prepared{all, seen, seen.Train.Sample(), *finding.PrefixOf(seen.Train), core.NotesOf(seen.Train).Targets}
 }
 
 // parsed reports whether the result was made from the files: the cache keeps only what users see.
@@ -100,6 +100,23 @@ func planesOf(t *testing.T, s *Stream) (all []string) {
 		t.Fatal(err)
 	}
 	return all
+}
+
+// The resolver computes class weights from these totals, so the cache would otherwise change the job.
+func TestTheCacheKeepsTheWeightsOfRows(t *testing.T) {
+	root := folder(t, map[string][]byte{"t.csv": []byte("x,w,y\n1,10,a\n2,20,a\n3,300,b\n")})
+	section := map[string]any{"format": "csv", "train": "t.csv", "target": "y", "weight": "w", "columns": map[string]any{"y": "category"}}
+	s, cached := sample{decodeSpec(t, section), root}, Decoding{Cache: t.TempDir()}
+
+	for _, parses := range []bool{true, false} {
+		p := s.inspect(t.Context(), t, cached)
+		if p.parsed() != parses {
+			t.Fatalf("the table was parsed: %t", p.parsed())
+		}
+		if diff := cmp.Diff([]float64{30, 300}, TotalsOf(p.Summary.Train, "").Classes); diff != "" {
+			t.Errorf("parsed: %t; the weights of the classes differ (-want +got):\n%s", parses, diff)
+		}
+	}
 }
 
 func TestSecondJobParsesNothing(t *testing.T) {
