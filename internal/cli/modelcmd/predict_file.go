@@ -18,7 +18,7 @@ func (p *predicting) outputs() []outfile.Output {
 	case p.format == formatArray:
 		kind = outfile.Array
 	case p.format == formatText, p.tally:
-		kind = ""
+		kind = outfile.Text
 	}
 	return outfile.Named("--out", p.out, kind)
 }

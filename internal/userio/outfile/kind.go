@@ -36,6 +36,7 @@ const (
 	PNG         Kind = "a PNG image"
 	IDX         Kind = "an IDX file of images"
 	Array       Kind = "a NumPy array"
+	Text        Kind = "plain text"
 	Predictions Kind = "a table of predictions"
 	Mistakes    Kind = "a list of mistakes"
 )
@@ -83,6 +84,8 @@ func (k Kind) isAt(path string) bool {
 		return begins("\x00\x00\x08\x03") || begins("\x00\x00\x08\x04")
 	case Array:
 		return filekind.Sniff(head[:n], filekind.Array).Class != 0
+	case Text:
+		return !bytes.ContainsRune(head[:n], 0)
 	}
 
 	// The remaining kinds are tables, in any of their formats.
@@ -107,9 +110,11 @@ func (k Kind) isObject(head string, object map[string]json.RawMessage) bool {
 		fields := slices.Collect(maps.Keys(object))
 		return slices.ContainsFunc(fields, isPlace) && slices.Contains(fields, "target") && slices.Contains(fields, "predicted")
 	}
-	// A prediction begins with the number of its record.
-	number, isNumbered := object["record"]
-	return isNumbered && strings.HasPrefix(head, `{"record":`) && strings.Trim(string(number), "0123456789") == ""
+
+	// A prediction begins with the number of its record, and holds an error or the answer of one of the tasks.
+	answers := []string{"error", "probability", "values", "outputs", "score", "finish_reason", "items", "words", "forecast"}
+	hasAnswer := slices.ContainsFunc(answers, func(name string) bool { return object[name] != nil })
+	return hasAnswer && strings.HasPrefix(head, `{"record":`) && strings.Trim(string(object["record"]), "0123456789") == ""
 }
 
 // isTable reports whether a table with these columns and this first row is of this kind. The row may be nil.

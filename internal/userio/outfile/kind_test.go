@@ -59,7 +59,7 @@ func TestAnOutputReplacesOnlyItsOwnKind(t *testing.T) {
 			"shop,day,step,sales,error\na,2026-01-01,1,3.5,\n",
 			"day,step,error,error_2\n2026-01-01,1,3.5,\n",
 			"line,class,probability,error,machine,time,step\n9,ok,0.6,,a,2026-01-01,0\n",
-			`{"record":0,"line":2,"class":"no"}` + "\n",
+			`{"record":0,"line":2,"class":"no","probability":0.6}` + "\n",
 			"[\n" + `{"record":0,"values":[1]}` + "\n]\n",
 			parquetWith(t, []string{"line", "value", "error"}, []string{"2", "1.5", ""}),
 		},
@@ -74,6 +74,7 @@ func TestAnOutputReplacesOnlyItsOwnKind(t *testing.T) {
 			`{"step":1,"record":7,"loss":0.5}` + "\n",
 			`{"text":"a","label":1}` + "\n",
 			`{"record":"Abbey Road","year":1969}` + "\n",
+			`{"record":1,"artist":"x"}` + "\n",
 			`{"name": "a", "data": [1, 2]}`,
 			"import torch\n",
 			"services:\n  worker: {image: a}\n",
@@ -93,6 +94,8 @@ func TestAnOutputReplacesOnlyItsOwnKind(t *testing.T) {
 			t.Errorf("%s over %.60q: error %v, want it to replace the file: %t", output, content, err, replaces)
 		}
 	}
+	try("line 2  no  (61.8 %)\n", Text, true)
+	try(files[ModelFile][0], Text, false)
 	for output := range files {
 		if output == "" {
 			continue
