@@ -10,8 +10,6 @@ import (
 )
 
 const (
-	// minMeasuredValues is the number of values from which a fifth of them is worth testing on.
-	minMeasuredValues = 20
 	// The training that measures new values uses at most about this many rows. A pretrained model is much slower, and
 	// needs fewer.
 	maxMeasuredRows, maxMeasuredRowsPretrained = 100_000, 10_000
@@ -52,7 +50,7 @@ func (j *Job) NewValues(ctx context.Context) *NewValues {
 		limit = maxMeasuredRowsPretrained
 	}
 	switch {
-	case groups.Values < minMeasuredValues:
+	case !groups.CanHoldOut():
 		n.Unmeasured = fmt.Sprintf("its %d values are too few to hold some out", groups.Values)
 	case j.Spec.Start.Weights != "":
 		n.Unmeasured = "the model in start.weights may already know all of its values"

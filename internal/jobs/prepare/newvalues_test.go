@@ -48,6 +48,19 @@ func TestGroupsStayAnInputWhateverTheirName(t *testing.T) {
 	}
 }
 
+func TestAColumnThatCanBeMeasuredIsPreferred(t *testing.T) {
+	const states, years = 48, 17
+	rows := generate(states*years, func(i int, r *rand.Rand) string {
+		state, year := i/years, i%years
+		return fmt.Sprintf("S%d,Y%d,%.2f", state, year, float64(state*29%7)+1.5*float64(year*5%7)+r.NormFloat64())
+	})
+	j, err := resolveTable(t, t.TempDir(), automaticTable, "state,year,y", rows)
+	noError(t, err)
+	if n := j.NewValues(t.Context()); n == nil || n.Column != "state" {
+		t.Errorf("the job measures %+v", n)
+	}
+}
+
 func TestDefaultModelPracticesUnknownIDs(t *testing.T) {
 	unrelated := generate(900, func(i int, r *rand.Rand) string { return fmt.Sprintf("P%d,%.5f,%.2f", i%150, r.Float64(), r.Float64()) })
 	for want, rows := range map[bool][]string{true: scoresOf(150, 6, "P%d"), false: unrelated} {

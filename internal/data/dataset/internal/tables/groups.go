@@ -34,6 +34,9 @@ type Groups struct {
 	Values int    // Values is the number of distinct values, counted up to a few thousand.
 }
 
+// CanHoldOut reports whether the column has so many values that a fifth of them is worth testing on.
+func (g Groups) CanHoldOut() bool { return g.Values >= 20 }
+
 // targetSums holds the sums of the targets of some rows, and of their squares. A number uses the first element of sum,
 // and a class is a one-hot vector.
 type targetSums struct {
@@ -204,7 +207,8 @@ func (t *groupTest) isGroups(name string) bool {
 	return slices.ContainsFunc(t.columns, func(c *groupColumn) bool { return c.name == name && c.effect(len(t.classes)) > 0 })
 }
 
-// FindGroups returns the column whose groups explain the most of the first target, if they explain much of it.
+// FindGroups returns the column whose groups explain the most of the first target, if they explain much of it. It
+// prefers a column that has enough values to hold some out.
 func FindGroups(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (found Groups, err error) {
 	var t *groupTest
 	o = WithDefaults(o)
@@ -224,8 +228,13 @@ func FindGroups(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (fou
 
 	best := 0.0
 	for _, c := range t.columns {
-		if effect := c.effect(len(t.classes)); effect > best {
-			found, best = Groups{c.name, len(c.groups)}, effect
+		groups, rank := Groups{c.name, len(c.groups)}, c.effect(len(t.classes))
+		// In a panel of states by year, the years may explain more, but only the states are enough to be measured.
+		if rank > 0 && groups.CanHoldOut() {
+			rank++
+		}
+		if rank > best {
+			found, best = groups, rank
 		}
 	}
 	return found, nil
