@@ -73,6 +73,8 @@ type Unseen struct {
 	// Columns lists the hashed columns of a table. If the table was split by group, the group is hashed instead. For
 	// conversations, it holds "answers" if those were hashed as well as the prompts.
 	Columns []string `json:"columns,omitempty"`
+	// EveryClass gives the validation set a record of each class for which one can be spared. Only a job sets it.
+	EveryClass bool `json:"every_class,omitempty"`
 }
 
 // HoldsRecords reports whether f contains records of the training data, which then also end up in the model file. That

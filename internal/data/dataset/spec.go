@@ -135,7 +135,8 @@ func NewSpec(n nn.Node) (Spec, error) {
 		spec.Splitter = a.Int("splitter")
 	}
 	unseen := a.Mapping("unseen")
-	spec.Unseen = shard.Unseen{Below: unseen.Float("below"), Gaps: unseen.Ints("gaps"), Seed: unseen.Uint64("seed"), Columns: unseen.Texts("columns")}
+	spec.Unseen = shard.Unseen{Below: unseen.Float("below"), Gaps: unseen.Ints("gaps"), Seed: unseen.Uint64("seed"), Columns: unseen.Texts("columns"),
+		EveryClass: unseen.Bool("every_class")}
 	spec.Refit = a.Has("refit") && a.Bool("refit") && (core.HeldOut(spec.Test) || core.HeldOut(spec.Validation))
 	if a.Has("name") {
 		checkName(spec, bad)

@@ -24,6 +24,9 @@ const (
 // Validation are the numbers of rows that it marks for these splits.
 type SplitColumn = tables.SplitColumn
 
+// Copies describes the rows of a table that have equal inputs.
+type Copies = tables.Copies
+
 // WithTypes returns a copy of s that reads a table with the column types and the dialect in t, a result of Profile.
 func (s Spec) WithTypes(t *profile.Table) Spec {
 	if o, ok := s.Options.(*CSV); ok {
@@ -45,9 +48,18 @@ func FindGroups(ctx context.Context, spec Spec, root string) Groups {
 	return survey(ctx, spec, root, "groups", tables.FindGroups)
 }
 
-// HasCopies reports whether the training table has more rows with equal inputs than chance explains.
-func HasCopies(ctx context.Context, spec Spec, root string) bool {
-	return survey(ctx, spec, root, "copies", tables.HasCopies)
+// FindCopies describes the rows of the training table that have equal inputs.
+func FindCopies(ctx context.Context, spec Spec, root string) Copies {
+	return survey(ctx, spec, root, "equal rows", tables.FindCopies)
+}
+
+// FindRowID returns the value of data.row_id that suits the training table, or "" if it has no unique id. It prefers the
+// column with the given name, if the table has one.
+func FindRowID(ctx context.Context, spec Spec, root, preferred string) string {
+	if o, ok := spec.Options.(*CSV); ok {
+		spec.Options = core.Changed(o, func(c *CSV) { c.RowID = preferred })
+	}
+	return survey(ctx, spec, root, "row id", tables.FindRowID)
 }
 
 // survey applies a function to all rows of the training table, and caches the result under the name kind.
@@ -87,6 +99,23 @@ func (s *Spec) AppendedAt() []int {
 	return nil
 }
 
+// RowID returns the column by whose hash the rows of a table are drawn, or "" if the inputs or the groups are hashed.
+func (s *Spec) RowID() string {
+	if o, ok := s.Options.(*CSV); ok && s.DrawsByContent() && s.Group() == "" {
+		return o.RowID
+	}
+	return ""
+}
+
+// HashesLike reports whether s and old recognize a row by the same id, or by inputs that are rounded in the same way.
+func (s *Spec) HashesLike(old *Spec) bool {
+	rounds := func(s *Spec) bool {
+		o, ok := s.Options.(*CSV)
+		return ok && o.RoundedCopies
+	}
+	return s.RowID() == old.RowID() && rounds(s) == rounds(old)
+}
+
 // DrawsLike reports whether s and old hold out the same test rows from a table, and whether they hold out the same
 // validation rows too. It disregards the settings that affect only rows which are appended to the table of old.
 func (s *Spec) DrawsLike(old *Spec) (test, validation bool) {
@@ -102,8 +131,8 @@ func (s *Spec) DrawsLike(old *Spec) (test, validation bool) {
 		return f
 	}
 	sameDraw := s.DrawsByContent() == old.DrawsByContent() && s.Unseen.Below == old.Unseen.Below && slices.Equal(s.Unseen.Gaps, old.Unseen.Gaps)
-	test = sameDraw && rule(s, s.Test) == rule(old, old.Test)
-	return test, test && rule(s, s.Validation) == rule(old, old.Validation)
+	test = sameDraw && s.HashesLike(old) && rule(s, s.Test) == rule(old, old.Test)
+	return test, test && rule(s, s.Validation) == rule(old, old.Validation) && s.Unseen.EveryClass == old.Unseen.EveryClass
 }
 
 // Trained describes the table that a model was trained on, as far as its file records it.
@@ -158,5 +187,17 @@ func (t Trained) OccursIn(ctx context.Context, spec Spec, root string) bool {
 		return false
 	}
 	found, err := tables.HasTrainedRows(ctx, o, spec.env(root), whole, t.Fit.Columns, t.Records)
+	return found && err == nil
+}
+
+// IsHeldOutBy reports whether there is evidence that spec, which draws by content, holds out some of the model's training
+// rows. It needs the same kind of columns as OccursIn.
+func (t Trained) IsHeldOutBy(ctx context.Context, spec Spec, root string) bool {
+	o, _, ok := spec.wholeTable()
+	if !ok {
+		return false
+	}
+	train, _, _ := spec.splits()
+	found, err := tables.HoldsOutTrainedRows(ctx, o, spec.env(root), train, t.Fit.Columns)
 	return found && err == nil
 }

@@ -294,7 +294,7 @@ func compareRecords(s *Summary, once *core.SplitWarnings, name string, p *Part, 
 	if files.Fraction > 0 || files.Folds > 0 {
 		advice = "remove the duplicates"
 	}
-	if spec.hooks().Groups && core.HeldOut(files) && spec.holdout().Group+spec.holdout().Time == "" {
+	if h := spec.holdout(); spec.hooks().Groups && core.HeldOut(files) && h.Group+h.Time == "" && h.Copies != core.CopiesTogether {
 		advice += ", or keep them in one split with " + remedy.Set("data."+name+".copies", core.CopiesTogether)
 	}
 	if hasTransparency(s.Train) && hasTransparency(p) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
@@ -60,7 +61,11 @@ func (j *Job) SplitNote() string {
 		rules = append(rules, fmt.Sprintf("the first %d rows stay in the splits that they had before more were appended", at[len(at)-1]))
 	}
 	if below := j.Spec.Data.Unseen.Below; below > 0 && below < 1 {
-		rules = append(rules, "only records that the start model cannot have been trained on are held out")
+		by := "content"
+		if id := j.Spec.Data.RowID(); id != "" {
+			by = strconv.Quote(id)
+		}
+		rules = append(rules, fmt.Sprintf("only records that the start model was not trained on, going by their %s, are held out", by))
 	}
 
 	_, isTable := j.Spec.Data.Options.(*dataset.CSV)

@@ -73,7 +73,7 @@ func countShared(a, b []string) (n int) {
 // such job in these tests uses a setting that release 0.11 lacks.
 func wantDisjoint(t *testing.T, j *prepare.Job, column string) {
 	t.Helper()
-	if level := levelOfFields(t, j.Spec); level != 14 {
+	if level := levelOfFields(t, j.Spec); level < 14 {
 		t.Errorf("the job has the feature level %d, but older workers cannot split it", level)
 	}
 	values := valuesBySplit(t, j, column)
@@ -294,13 +294,19 @@ func TestOldModelIsTestedOnUnseenRows(t *testing.T) {
 		"other seed": {old, []string{"data.test.seed=1"}},
 		"folds":      {old, []string{"data.test={folds: 5, fold: 1}"}},
 	} {
-		if _, err := resolveTable(t, root, continued, "a,b,y", c.rows, c.overrides...); err == nil || !strings.Contains(err.Error(), "was trained on rows of t.csv") {
+		j, err := resolveTable(t, root, continued, "a,b,y", c.rows, c.overrides...)
+		if c.overrides == nil {
+			noError(t, err)
+			if !hasNoTestScore(j) {
+				t.Errorf("%s: the table is tested", name)
+			}
+		} else if err == nil || !strings.Contains(err.Error(), "was trained on rows of t.csv") {
 			t.Errorf("%s: got %v, want a refusal", name, err)
 		}
 	}
 	for seed := range uint64(3) {
-		if _, err := resolveTable(t, root, continued, "a,b,y", measurements(10+seed, 400)); err != nil {
-			t.Errorf("a table of new rows is refused: %v", err)
+		if j, err := resolveTable(t, root, continued, "a,b,y", measurements(10+seed, 400)); err != nil || j.Test == nil {
+			t.Errorf("a table of new rows is not tested: %v", err)
 		}
 	}
 
@@ -321,11 +327,12 @@ func TestOldModelIsTestedOnUnseenRows(t *testing.T) {
 	standard, err := resolveTable(t, root, automaticTable, "a,b,c,d,e,f,y", wide[:200], "data.normalise=standard")
 	noError(t, err)
 	trainTo(t, standard, 1, "standard.safetensors")
-	_, err = resolveTable(t, root, continued, "a,b,c,d,e,f,y", wide[200:], "model=standard.safetensors")
-	noError(t, err)
+	if j, err := resolveTable(t, root, continued, "a,b,c,d,e,f,y", wide[200:], "model=standard.safetensors"); err != nil || j.Test == nil {
+		t.Errorf("the new wide rows are not tested: %v", err)
+	}
 	slices.Reverse(wide)
-	if _, err = resolveTable(t, root, continued, "a,b,c,d,e,f,y", wide, "model=standard.safetensors"); err == nil {
-		t.Error("the reversed table is accepted")
+	if j, err := resolveTable(t, root, continued, "a,b,c,d,e,f,y", wide, "model=standard.safetensors"); err != nil || !hasNoTestScore(j) {
+		t.Errorf("the reversed table is tested or refused: %v", err)
 	}
 
 	// The third model must not be tested on the training rows of the first or the second.

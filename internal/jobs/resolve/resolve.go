@@ -57,6 +57,7 @@ func stages() (completing, pinning, reading, splitting, training []stage) {
 	}
 	byContent := stage{(*resolver).splitByContent, defaults.Default, "a job that continues the model can then find records that it has not seen"}
 	splitting = []stage{
+		{(*resolver).inheritRowIdentity, defaults.StartModel, "rows are recognized as in the job that trained the start model"},
 		byContent,
 		{(*resolver).validation, defaults.Default, "early stopping and the plateau schedule must not decide by the test set"},
 		byContent, // The validation set may be the only one that is drawn at random.

@@ -50,6 +50,43 @@ func (r *resolver) splitColumn(ctx context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
+// inheritRowIdentity makes a job recognize the rows of its table in the same way as its start model did. Otherwise it
+// could neither repeat the model's split nor use its bound.
+func (r *resolver) inheritRowIdentity(ctx context.Context) (*job.Spec, error) {
+	d, old := r.draft(), r.start.Training
+	if old == nil || !d.MayRefineSplits() {
+		return r.spec, nil
+	}
+
+	if old.Value("data.rounded_copies") == true {
+		d.Set("data.rounded_copies", true)
+	}
+	if id := old.Data.RowID(); id != "" && dataset.FindRowID(ctx, d.Data, r.root, id) == id {
+		d.Set("data.row_id", id)
+	}
+	return d.Apply()
+}
+
+// identifyRows chooses how a job recognizes its rows, unless a start model has decided that. copies describes the table.
+func (r *resolver) identifyRows(ctx context.Context, d *draft.Draft, copies dataset.Copies) {
+	if r.startBound(&d.Data) != nil || d.Data.Unseen.Below > 0 && d.Data.Unseen.Below < 1 {
+		return
+	}
+
+	if copies.Rounded {
+		d.Set("data.rounded_copies", true)
+		d.Because("data.rounded_copies", "some rows differ only by rounding noise")
+	}
+	// A copy goes to the split of its original, whatever its own id is. With many copies, the model's bound would
+	// therefore miss many of its training rows.
+	if !copies.Many && d.Data.DrawsByContent() && !d.Has("data.row_id") {
+		if id := dataset.FindRowID(ctx, d.Data, r.root, ""); id != "" {
+			d.Set("data.row_id", id)
+			d.Because("data.row_id", "a job that continues the model can then recognize rows whose values have changed")
+		}
+	}
+}
+
 // separateRows makes sure that the rows which a job draws from its table are new to the model. Old rows stay in the
 // splits that they had for the start model, and related rows stay in one split.
 func (r *resolver) separateRows(ctx context.Context) (*job.Spec, error) {
@@ -71,12 +108,17 @@ func (r *resolver) separateRows(ctx context.Context) (*job.Spec, error) {
 	// rows that were appended for an earlier model, so it is too late for it if there are any.
 	case kept:
 		isFirstAppend := appended && len(r.start.Training.Data.AppendedAt()) == 0
-		if isFirstAppend && copiesOpen && d.RandomSplit() != "" && dataset.HasCopies(ctx, data, r.root) {
+		if isFirstAppend && copiesOpen && d.RandomSplit() != "" && dataset.FindCopies(ctx, data, r.root).Many {
 			d.Set(split+".copies", dataset.CopiesAppended)
 		}
-	case copiesOpen && dataset.HasCopies(ctx, data, r.root):
-		d.Replace(split+".copies", dataset.CopiesTogether)
-		d.Because(split+".copies", "the table repeats more rows than chance explains")
+	case d.RandomSplit() != "":
+		found := dataset.FindCopies(ctx, data, r.root)
+		r.identifyRows(ctx, d, found)
+		// A hash of the inputs keeps rare copies together without being asked, but a hash of the id does not.
+		if path := d.RandomSplit() + ".copies"; copiesOpen && (found.Many || found.Rare && d.Sets("data.row_id")) {
+			d.Replace(path, dataset.CopiesTogether)
+			d.Because(path, "the table repeats more rows than chance explains")
+		}
 	}
 	if _, err := d.Apply(); err != nil {
 		return nil, err
@@ -113,8 +155,8 @@ func (r *resolver) keepNumericInputs(d *draft.Draft) {
 
 // keepOldSplits handles a job that continues a model and draws its held-out rows at random. kept is true if the job's
 // table begins with the model's table, and is split in the same way. If rows have been appended, keepOldSplits also sets
-// data.appended_at. It returns an error if the job would be tested on the model's training rows, and holdOutUnseen
-// cannot prevent that.
+// data.appended_at. If the job would be tested on the model's training rows, and holdOutUnseen cannot prevent that, it
+// removes the test set. It returns an error instead if the user has asked for another kind of split.
 func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, appended bool, err error) {
 	if d.Has("data.appended_at") {
 		return slices.Max(append(d.Data.AppendedAt(), 0)) > 0, false, nil
@@ -168,6 +210,10 @@ func (r *resolver) keepOldSplits(ctx context.Context, d *draft.Draft) (kept, app
 
 	cause, advice := "rows have been removed, changed or reordered since then", "Append the new rows to the model's unchanged table"
 	switch {
+	case !begins && data.Test.Fraction > 0 && data.Test.Column == "":
+		dropTestSet(d, cause)
+		_, err := d.Apply()
+		return false, false, err
 	case begins && old.Data.Refit:
 		cause, advice = "data.refit trained it on all of them", "Continue from a model without refit"
 	case begins && InTrainingFile(old.Data.Test):
@@ -208,6 +254,25 @@ func trainedOn(m *startmodel.Model) dataset.Trained {
 		t.HeldOut += m.Splits[shard.Validation].Records
 	}
 	return t
+}
+
+// dropTestSet removes a random test set that would contain the start model's training rows, and tells the user why.
+func dropTestSet(d *draft.Draft, cause string) {
+	test := d.Data.Test
+	if test.Fraction == 0 {
+		return
+	}
+
+	// The rules for related rows apply to both sets.
+	for key, value := range map[string]string{"group": test.Group, "copies": test.Copies} {
+		if value != "" && d.Data.Validation.Fraction > 0 {
+			d.Set("data.validation."+key, value)
+		}
+	}
+	d.Replace("data.test", nil)
+	d.Note(fmt.Sprintf("there will be no test score, because it would look too good: %s was trained on rows of %s, and %s. "+
+		"To get one, name a file of new rows with %s. If the model has seen none of the rows, use %s",
+		d.Start.Weights, d.Data.Train.Path, cause, remedy.Set("data.test", remedy.Verbatim("FILE")), remedy.Set("data.appended_at", 0)))
 }
 
 func trainedRowsError(spec *job.Spec, cause, advice string) error {

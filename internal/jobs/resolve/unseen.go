@@ -32,8 +32,12 @@ func (r *resolver) splitByContent(context.Context) (*job.Spec, error) {
 	}
 
 	if bound := r.startBound(&d.Data); bound != nil {
-		bound.Below, bound.Gaps = old.Training.Data.Unseen.Below, old.Training.Data.Unseen.Gaps
+		then := old.Training.Data.Unseen
+		bound.Below, bound.Gaps, bound.EveryClass = then.Below, then.Gaps, then.EveryClass
 		setUnseen(d, bound, "as in the job that trained the start model")
+	} else if isRelated && d.Has("data.other_columns") && len(d.Start.Skip) == 0 {
+		// The job reads only the start model's columns. A worker does not know that, and would hash further columns too.
+		d.Set("data.unseen.columns", old.Data.Fit.Unseen.Columns)
 	}
 	return d.Apply()
 }
@@ -44,7 +48,10 @@ func (r *resolver) startBound(data *dataset.Spec) *shard.Unseen {
 	if r.given.Has("data.unseen") || !data.DrawsByContent() {
 		return nil
 	}
-	return r.start.Unseen(data.Format)
+	if bound := r.start.Unseen(data.Format); bound != nil && data.HashesLike(&r.start.Training.Data) {
+		return bound
+	}
+	return nil
 }
 
 // holdOutUnseen restricts the held-out sets of a continued model to records that neither it nor its ancestors were
@@ -67,7 +74,18 @@ func (r *resolver) holdOutUnseen(ctx context.Context) (*job.Spec, error) {
 		return r.spec, nil
 	}
 
+	bound.EveryClass = d.Data.Validation.Fraction > 0 && len(r.start.Data.Fit.Classes) > 0
 	setUnseen(d, bound, "the start model was trained on no record below this bound")
+	if _, err := d.Apply(); err != nil {
+		return nil, err
+	}
+
+	// The bound is no protection for rows whose hashed values have changed.
+	if d.Has("data.appended_at") || !trainedOn(r.start).IsHeldOutBy(ctx, d.Data, r.root) {
+		return d.Spec, nil
+	}
+	setUnseen(d, &shard.Unseen{Seed: bound.Seed, Columns: bound.Columns}, "as in the job that trained the start model")
+	dropTestSet(d, "their values have changed since, so they cannot be told from new rows")
 	return d.Apply()
 }
 
@@ -88,6 +106,9 @@ func setUnseen(d *draft.Draft, u *shard.Unseen, reason string) {
 	}
 	if len(u.Columns) > 0 {
 		unseen["columns"] = u.Columns
+	}
+	if u.EveryClass {
+		unseen["every_class"] = true
 	}
 	d.Replace("data.unseen", unseen)
 	d.Attribute("data.unseen", defaults.StartModel, reason)

@@ -37,6 +37,8 @@ func UnseenField() nn.Field {
 				Summary: "ranges of that hash which are not held out although they are below the bound. The number 37 stands for 0.0037 up to 0.0038"},
 			{Name: "seed", Type: nn.TypeInteger, Min: Bound(-1 << 63), Max: Bound(1 << 64), Summary: "the seed of that hash"},
 			{Name: "columns", Type: nn.TypeTexts, Summary: "the columns of a table that are hashed, by default its inputs. For conversations, `[answers]` hashes the answers as well as the prompts"},
+			{Name: "every_class", Type: nn.TypeBoolean,
+				Summary: "gives the validation set a record of each class, unless that would leave the training set or the test set without one"},
 		}}
 }
 
@@ -101,7 +103,7 @@ func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split,
 	if h.roles == nil {
 		plan := partition.Plan{Test: holdoutOf(h.Test), Validation: holdoutOf(h.Validation)}
 		if h.ByContent {
-			plan.Content = h.newContent()
+			plan.Content, plan.EveryClass = h.newContent(), h.Unseen.EveryClass
 		}
 		if err := add(&plan, s.Whole()); err != nil {
 			return s, err

@@ -175,6 +175,33 @@ func (p *Plan) affordable() float64 {
 	return min(float64(allowed)/float64(len(p.records))/p.heldFraction(), 1)
 }
 
+// completeValidation gives the validation set one record of each class that it lacks, and returns the records that are
+// left for training. If few records of a class may be held out, the test set may have taken them all. A class keeps at
+// least one record in each of the other sets.
+func (p *Plan) completeValidation(classes int) (training []record) {
+	counts := make([]Sizes, classes)
+	for _, r := range p.records {
+		counts[r.key][p.roles[r.number]]++
+	}
+
+	// The test set has the lowest positions, so in descending order it gives up a record only as a last resort.
+	p.Content.sort(p.records, p.Content.Seed)
+	for _, r := range slices.Backward(p.records) {
+		role, class := p.roles[r.number], &counts[r.key]
+		switch {
+		case class[InValidation] == 0 && class[role] > 1 && p.Content.mayHold(r):
+			if role == InTest {
+				p.sizes[InTest]--
+			}
+			p.Place(int64(r.number), InValidation)
+			class[InValidation]++
+		case role == InTraining:
+			training = append(training, r)
+		}
+	}
+	return training
+}
+
 // heldFraction returns the fraction of the records that the test set and the validation set ask for together.
 func (p *Plan) heldFraction() float64 {
 	return p.Test.Fraction + float64((1-p.Test.Fraction)*p.Validation.Fraction)

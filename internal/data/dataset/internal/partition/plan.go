@@ -76,6 +76,8 @@ type Plan struct {
 	// Content, if not nil, draws the records by their hashes, which takes 24 more bytes per record. It supports neither
 	// folds nor times.
 	Content *Content
+	// EveryClass adds the classes that the validation set lacks after the draw; see completeValidation.
+	EveryClass bool
 
 	// These fields hold the records that have been added since the last call of Draw.
 	records []record
@@ -165,6 +167,9 @@ func (p *Plan) Draw() {
 		p.Content.floor = 0 // An earlier call has left the floor of its last set.
 	}
 	d.records = p.records
+	if p.EveryClass && p.Key == ByClass && !p.Validation.IsZero() {
+		d.records = slices.Clone(p.records) // completeValidation needs the held-out records too.
+	}
 	affordable := p.affordable()
 
 	for i, h := range []Holdout{p.Test, p.Validation} {
@@ -200,6 +205,9 @@ func (p *Plan) Draw() {
 			}
 			return roles[r.number] != InTraining
 		})
+	}
+	if p.EveryClass && p.Key == ByClass && !p.Validation.IsZero() {
+		d.records = p.completeValidation(d.keys)
 	}
 	sizes[InTraining] += len(d.records)
 	if p.Content != nil {

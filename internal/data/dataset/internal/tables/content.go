@@ -18,14 +18,21 @@ type rowHasher struct {
 	images        *imageReader
 	// skipsMissing is true if a row without a group is related to no other row, as in a stratified split.
 	skipsMissing bool
+	rounds       bool // the value of CSV.RoundedCopies
 }
 
 // newRowHasher chooses the columns to hash, and records them in h. It also gives the plan its rule for copies.
 func (s csvSource) newRowHasher(ctx context.Context, h *core.Holdout, plan *partition.Plan, rows *tablefile.Rows) (*rowHasher, error) {
 	o := s.opts
-	r := &rowHasher{images: s.locateImages(ctx, imageColumns(o), NamedColumns(o)), skipsMissing: plan.Key != partition.ByGroup}
-	if h.Group != "" {
-		at, err := rows.FindFor(h.Field("group"), []string{h.Group})
+	r := &rowHasher{images: s.locateImages(ctx, imageColumns(o), NamedColumns(o)), skipsMissing: plan.Key != partition.ByGroup, rounds: o.RoundedCopies}
+
+	// An id is hashed like a group, which usually has only one row.
+	group, field := h.Group, h.Field("group")
+	if group == "" {
+		group, field = o.RowID, "data.row_id"
+	}
+	if group != "" {
+		at, err := rows.FindFor(field, []string{group})
 		if err != nil {
 			return nil, err
 		}
@@ -50,14 +57,14 @@ func (s csvSource) newRowHasher(ctx context.Context, h *core.Holdout, plan *part
 	}
 
 	plan.Content.Together = func(rows, distinct int) bool {
-		// More frequent copies have the setting "together", unless HasCopies has found that chance explains them.
+		// More frequent copies have the setting "together", unless FindCopies has found that chance explains them.
 		rare := float64(rows-distinct) < minCopies*float64(rows)
-		return h.Copies == core.CopiesTogether || h.Copies != core.CopiesApart && rare
+		return o.RowID != "" || h.Copies == core.CopiesTogether || h.Copies != core.CopiesApart && rare
 	}
 	return r, nil
 }
 
-// hash returns the hash of the current row's group, or else of its inputs.
+// hash returns the hash of the current row's group or id, or else of its inputs.
 func (r *rowHasher) hash(rows *tablefile.Rows) uint64 {
 	if r.group == nil || r.skipsMissing && isMissing(rows, r.group[0].at, core.ColCategory) {
 		return r.content(r.inputs, rows)
@@ -84,6 +91,8 @@ func (r *rowHasher) content(columns columnSet, rows *tablefile.Rows) (hash uint6
 				file = []byte(rows.Field(c.at))
 			}
 			hash += stats.Fingerprint(file)
+		case isNumber && r.rounds:
+			hash += math.Float64bits(withoutNoise(v))
 		case isNumber:
 			hash += math.Float64bits(v)
 		case !isMissing(rows, c.at, core.ColNumber):

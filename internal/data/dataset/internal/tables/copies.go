@@ -25,27 +25,38 @@ const (
 	maxCountedColumns = 256
 )
 
-// HasCopies reports whether a table has more rows with equal inputs than chance explains.
-func HasCopies(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (bool, error) {
+// Copies describes the rows of a table that have equal inputs.
+type Copies struct {
+	Rare    bool // Some rows repeat, but fewer than minCopies.
+	Many    bool // More rows repeat than that, and than chance explains.
+	Rounded bool // Some rows are equal only apart from rounding noise.
+}
+
+// FindCopies looks for rows with equal inputs.
+func FindCopies(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (Copies, error) {
 	s := csvSource{WithDefaults(o), e, whole}
 	var inputs, targets columnSet
-	var ofInputs, ofRows stats.Sketch
+	var ofInputs, ofExactInputs, ofRows stats.Sketch
 	rows := 0.0
 	err := s.eachCounted(ctx, func(r *tablefile.Rows) error {
 		if rows++; rows == 1 {
 			inputs, targets = inputsAndTargets(s.opts, r)
 		}
-		fingerprint := inputs.fingerprint(r)
+		fingerprint := inputs.fingerprint(r, true)
 		ofInputs.Add(fingerprint)
-		// Keep the high bits of the inputs' fingerprint, so that both sketches sample the same rows.
-		ofRows.Add(fingerprint ^ targets.fingerprint(r)>>32)
+		// Keep the high bits of the inputs' fingerprint, so that all sketches sample the same rows.
+		if ofInputs.Counts[fingerprint] > 0 {
+			ofRows.Add(fingerprint ^ targets.fingerprint(r, true)>>32)
+			ofExactInputs.Add(fingerprint ^ inputs.fingerprint(r, false)>>32)
+		}
 		return nil
 	})
 
 	distinct := float64(rows * distinctFraction(&ofInputs))
 	repeats := rows - distinct
+	found := Copies{Rare: 0 < repeats && repeats < minCopies*rows, Rounded: distinctFraction(&ofExactInputs) > distinctFraction(&ofInputs)}
 	if err != nil || repeats < minCopies*rows || distinct < partition.FewDistinct {
-		return false, err
+		return found, err
 	}
 
 	margin := float64(marginIfEqualTargets)
@@ -54,14 +65,15 @@ func HasCopies(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (bool
 		margin = marginOtherwise
 	}
 	if rows > partition.ManyRepeats*distinct && (!equalTargets || distinct < partition.ManyRepeats*partition.FewDistinct) {
-		return false, nil
+		return found, nil
 	}
 
 	// Estimate the repeats among as many rows that are drawn at random from all possible rows. The estimate grows like
 	// the number of pairs while repeats are rare, and approaches the number of rows when they are common.
 	possible, err := s.possibleRows(ctx, inputs[:min(len(inputs), maxCountedColumns)], rows)
 	expected := rows * rows / (rows + possible + possible)
-	return repeats > margin*expected, err
+	found.Many = repeats > margin*expected
+	return found, err
 }
 
 // distinctFraction returns the number of distinct fingerprints in a sketch, divided by the number of all.

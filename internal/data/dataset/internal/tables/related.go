@@ -2,9 +2,11 @@ package tables
 
 import (
 	"context"
+	"math"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/leak"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
@@ -19,6 +21,7 @@ type relatedRows struct {
 	partStart   int64
 	// skipsMissing is true if a row without a group is related to no other row, as in a stratified split.
 	skipsMissing bool
+	rounds       bool // the value of CSV.RoundedCopies
 
 	columns  columnSet // the columns in which related rows agree
 	repeated []uint64  // the fingerprints of those columns that occur more than once, in ascending order
@@ -31,11 +34,12 @@ type relatedRows struct {
 // more than the plan of the split. A map from every fingerprint to its row would take up to five times as much.
 func (s csvSource) findRelatedRows(ctx context.Context, h *core.Holdout, key partition.Key) (*relatedRows, error) {
 	// A draw by group keeps the groups together by itself, but only within each part of the table.
-	r := &relatedRows{acrossParts: key == partition.ByGroup || h.Group == "" && h.Copies == core.CopiesAppended}
+	r := &relatedRows{acrossParts: key == partition.ByGroup || h.Group == "" && h.Copies == core.CopiesAppended, rounds: s.opts.RoundedCopies}
 	r.skipsMissing = h.Group != "" && !r.acrossParts
 
-	// A draw by content keeps copies together by itself.
-	related := h.Group != "" || h.Copies == core.CopiesTogether && !h.ByContent || h.Copies == core.CopiesAppended
+	// A draw that hashes the inputs keeps copies together by itself.
+	hashesInputs := h.ByContent && s.opts.RowID == ""
+	related := h.Group != "" || h.Copies == core.CopiesTogether && !hashesInputs || h.Copies == core.CopiesAppended
 	if !related || r.acrossParts && len(s.opts.AppendedAt) == 0 {
 		return r, nil
 	}
@@ -53,7 +57,7 @@ func (s csvSource) findRelatedRows(ctx context.Context, h *core.Holdout, key par
 		}
 
 		all = slices.Grow(all, max(int(rows.Expected())-len(all), 0))
-		all = append(all, r.columns.fingerprint(rows))
+		all = append(all, r.columns.fingerprint(rows, r.rounds))
 		return nil
 	})
 
@@ -79,7 +83,7 @@ func (r *relatedRows) follow(plan *partition.Plan, rows *tablefile.Rows) bool {
 	if len(r.repeated) == 0 || r.skipsMissing && isMissing(rows, r.columns[0].at, core.ColCategory) {
 		return false
 	}
-	i, repeats := slices.BinarySearch(r.repeated, r.columns.fingerprint(rows))
+	i, repeats := slices.BinarySearch(r.repeated, r.columns.fingerprint(rows, r.rounds))
 	if !repeats {
 		return false
 	}
@@ -117,10 +121,27 @@ func inputsAndTargets(o *CSV, rows *tablefile.Rows) (inputs, targets columnSet) 
 }
 
 // fingerprint returns a hash of the current row's values in the columns. It does not depend on their spelling, so 1.50
-// equals 1.5.
-func (s columnSet) fingerprint(rows *tablefile.Rows) (hash uint64) {
+// equals 1.5. If rounds is true, it does not depend on their rounding noise either.
+func (s columnSet) fingerprint(rows *tablefile.Rows, rounds bool) (hash uint64) {
 	for _, c := range s {
-		hash = stats.FingerprintWord(hash + cellOf(rows, c.at, c.kind).Print)
+		value := cellOf(rows, c.at, c.kind)
+		if rounds && !math.IsNaN(value.Number) {
+			value = leak.Number(withoutNoise(value.Number))
+		}
+		hash = stats.FingerprintWord(hash + value.Print)
 	}
 	return hash
+}
+
+// withoutNoise rounds a number to the precision with which a network reads it, so that 116.20399999999998 equals 116.204.
+// Stored models depend on its results.
+func withoutNoise(v float64) float64 {
+	switch rounded := float64(float32(v)); {
+	case math.Abs(v) >= 1<<24: // float32 would merge distinct integers, such as timestamps.
+		return math.Round(v)
+	case math.Abs(v) < 1e-9 && rounded == v: // Unlike a tiny measurement, the residue of 0.1+0.2-0.3 has few significant bits.
+		return 0
+	default:
+		return rounded
+	}
 }

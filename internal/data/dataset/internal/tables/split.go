@@ -39,7 +39,13 @@ func withSplitFields(fields []nn.Field) []nn.Field {
 	}
 	return append(fields, nn.Field{Name: "appended_at", Type: nn.TypeIntegers, Min: core.Bound(0),
 		Summary: "the number of rows that the training table had before more were appended, or a list of such numbers. Each part is split " +
-			"separately, so that older rows stay in their splits. lockstep sets it when you continue a model. 0 declares that all rows are new"})
+			"separately, so that older rows stay in their splits. lockstep sets it when you continue a model. 0 declares that all rows are new"},
+		nn.Field{Name: "row_id", Type: nn.TypeText,
+			Summary: "the column that identifies each row. `splitter: 3` hashes it instead of the inputs, so that a row stays in its split when its values " +
+				"change. lockstep sets it if the model ignores a column of unique IDs. With `\"\"`, the inputs are hashed"},
+		nn.Field{Name: "rounded_copies", Type: nn.TypeBoolean,
+			Summary: "compares numbers with the precision of float32 when the table is split, so that rows which differ only by rounding noise " +
+				"count as copies. lockstep sets it if the table has such rows"})
 }
 
 // assign decides which rows of the training file go to the training, validation and test sets, and returns s with that

@@ -302,3 +302,9 @@ freeze flushed-moments "data: {$numbers, target: c1, $held}" 'model: [{dense: 16
 short mean-weights "data: {$flats, train: flats.csv, target: sold, missing: mean, weight: rent, $held, validation: {fraction: 0.2}}" \
 	'model: [{dense: 24}, batch_norm, relu, dense]' 'optimizer: {adam: {ema: 0.5}}' 'loss: {cross_entropy: {class_weights: balanced}}'
 freeze weighted-labels 'data: {train: flats.xlsx, target: extras, weight: rent}' 'model: auto' 'epochs: 2'
+
+# Release 0.13: how the rows of a table are recognized, and a validation set with every class.
+short split-row-id "data: {$flats, train: flats.csv, target: sold, missing: mean, $held, row_id: rent}" "$mlp" 'loss: cross_entropy' 'optimizer: adam'
+short split-rounded "data: {$flats, train: flats.csv, target: rent, missing: mean, $held, rounded_copies: true}" "$mlp" 'loss: mse' 'optimizer: adam'
+short split-every-class "data: {$flats, train: flats.csv, target: city, missing: mean, $held, validation: {fraction: 0.01}, unseen: {below: 0.6, every_class: true}}" \
+	"$mlp" 'loss: cross_entropy' 'optimizer: adam'
