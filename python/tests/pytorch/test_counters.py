@@ -2,6 +2,7 @@
 
 import json
 import math
+import os
 from collections.abc import Callable
 from typing import Any
 
@@ -72,6 +73,34 @@ def test_a_ramp_that_ends_within_the_first_calls_of_fit() -> None:
     script, state = Script(), {"calls": 0}
     with refused("changes during the training .state.'calls'.*in step 1"):
         script.save(step=step)
+
+
+def test_a_branch_that_needs_a_file_may_only_log() -> None:
+    def penalizes(batch: Batch) -> Tensor:
+        loss = script.loss(batch)
+        if module.global_step % 7 == 4:
+            loss = loss * len(os.listdir())
+        return loss
+
+    def hides(batch: Batch) -> Tensor:
+        if module.global_step % 7 == 4:
+            os.listdir()
+        return script.loss(batch) * (2 if module.global_step % 14 == 4 else 1)
+
+    def logs(batch: Batch) -> Tensor:
+        loss = script.loss(batch)
+        if module.global_step % 7 == 4:
+            notes = {"loss": loss.detach()}
+            notes["step"] = module.global_step
+            os.makedirs(f"samples/{notes['step']}")
+        return loss
+
+    script = Script(module := LightningModule(4, 1))
+    for step, line in ((penalizes, "% 7 == 4"), (hides, "% 14 == 4")):
+        with refused(f"seems to depend on a counter.*no access to files.*{line}"):
+            script.save(step=step, epochs=250)
+    with pytest.warns(UserWarning, match="could not check.*no access to files"):
+        script.save(step=logs, epochs=250)
 
 
 def test_logging_needs_few_trials(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,6 +18,7 @@ _Function = ast.FunctionDef | ast.Lambda
 
 _LOGGING = re.compile(r"p?print|log|log_dict|log_metrics?|debug|info|warn|warning|error|add_scalars?|set_postfix|set_description")
 _REPORTING = re.compile(rf"{_LOGGING.pattern}|append|extend|write|save|exit|breakpoint|set_trace")
+_IN_PLACE = re.compile(r"\.(\w*[^_]_|append|extend)")  # methods that change a tensor or a list
 _COMPREHENSIONS = {"<listcomp>", "<setcomp>", "<dictcomp>", "<genexpr>"}  # they belong to the statement of their caller
 
 
@@ -38,8 +39,11 @@ class Source:
         for file in self._files:
             linecache.getlines(file)
 
-    def value_reaches_loss(self, stack: Sequence[Call]) -> bool:
-        """Follow a value that arises in the first of some calls. Each of the others has called the one before it."""
+    def value_reaches_loss(self, stack: Sequence[Call], *, trusts_calls: bool = False) -> bool:
+        """Follow a value that arises in the first of some calls. Each of the others has called the one before it.
+
+        With trusts_calls, a call whose result is not used counts as logging, unless its name shows that it works in place.
+        """
         tainted, shared = True, set[str]()
         for code, line in stack:
             if code.co_name in _COMPREHENSIONS:
@@ -47,13 +51,13 @@ class Source:
             if (function := self.definition(code)) is None:
                 return True
 
-            flow = _Flow(function, shared, line, tainted, code is self._entry)
+            flow = _Flow(function, shared, line, tainted, code is self._entry, trusts_calls)
             tainted, shared = flow.returned, flow.shared
             self._files.add(code.co_filename)
             self._running.update(() if code is self._entry else [code.co_name])
-        return tainted or self.names_reach_loss(shared)
+        return tainted or self.names_reach_loss(shared, trusts_calls=trusts_calls)
 
-    def names_reach_loss(self, names: set[str]) -> bool:
+    def names_reach_loss(self, names: set[str], *, trusts_calls: bool = False) -> bool:
         """Follow attributes and outer variables through all functions that the step may call."""
         if not names:
             return False
@@ -61,9 +65,9 @@ class Source:
             return True
 
         entry = self.definition(self._entry) if self._entry else None
-        flows = [_Flow(function, names, 0, False, function is entry) for function in self._called(entry)]
+        flows = [_Flow(function, names, 0, False, function is entry, trusts_calls) for function in self._called(entry)]
         more = names.union(*(flow.shared for flow in flows))
-        return any(flow.returned for flow in flows) or (more != names and self.names_reach_loss(more))
+        return any(flow.returned for flow in flows) or (more != names and self.names_reach_loss(more, trusts_calls=trusts_calls))
 
     def _called(self, entry: _Function | None) -> list[_Function]:
         """Return entry, the functions that are known to run, and those that any of them names."""
@@ -96,8 +100,9 @@ class _Flow:
     The entry of a step may return metrics beside its loss.
     """
 
-    def __init__(self, function: _Function, shared: set[str], line: int, seeded: bool, is_entry: bool) -> None:
+    def __init__(self, function: _Function, shared: set[str], line: int, seeded: bool, is_entry: bool, trusts_calls: bool) -> None:
         self._line, self._seeded, self._is_entry = line, seeded, is_entry
+        self._trusts_calls = trusts_calls
         nodes = list(ast.walk(function))
         self._parameters = {node.arg for node in nodes if isinstance(node, ast.arg)}
         outer = {name for node in nodes if isinstance(node, ast.Global | ast.Nonlocal) for name in node.names}
@@ -133,6 +138,8 @@ class _Flow:
         match node:
             case ast.Assert() | ast.Raise() | ast.Pass() | ast.Import() | ast.ImportFrom():
                 pass
+            case ast.Expr(value=ast.Call(func=function)) if self._trusts_calls and not _IN_PLACE.fullmatch(_name(function)):
+                pass
             case ast.If():
                 self._run(node.body + node.orelse, self._decides(node.test) or conditional)
             case ast.For() | ast.While():
@@ -147,7 +154,7 @@ class _Flow:
                 self.returned |= conditional or self._reads(_loss_of(value) if self._is_entry else value)
             case _ if conditional or self._reads(node):
                 self._write(node)
-                self.returned |= conditional and not _only_reports(node)
+                self.returned |= conditional and not (self._trusts_calls or _only_reports(node))
 
     def _decides(self, condition: ast.expr) -> bool:
         tainted = self._reads(condition)

@@ -77,7 +77,8 @@ class Trials:
 
         self._step.metrics.source.read()  # a trial can open no file
         batches = (schedule.steps - done) * per_step
-        coverage, question, failure = Coverage(batches), "", ""
+        coverage = Coverage(batches)
+        question = failure = suspect = ""
         for attempt in range(_MAX_TRIALS):
             if not len(untried := coverage.untried()):
                 break
@@ -86,6 +87,7 @@ class Trials:
                 return
 
             question, failure = outcome["question"], failure or outcome["failure"]
+            suspect = suspect or outcome["suspect"]
             if outcome["difference"] is not None:
                 # Find the counter and the condition that are to blame. The condition shows only against all batches.
                 alone = ((name, self._isolated(partial(self._try_batch, {name: x}, batch, Coverage(batches)))) for name, x in advances.items())
@@ -103,12 +105,18 @@ class Trials:
                 f"on it, because it has more than {_MAX_TRIALS} values. If you only log the value, pass int(value) or "
                 f"float(value) directly to the logger. Otherwise move that code to {in_callback()}{question}"
             )
+        if failure and suspect:  # they may be from different trials, because a failure hides the lines after it
+            raise InvalidJob(
+                "the loss seems to depend on a counter through the line below, and fit cannot rule that out, because "
+                f"{failure}. Move the code that depends on the counter to {in_callback()}{suspect}"
+            )
         if failure:
             _warn_unchecked(failure)
 
     def _try_batch(self, advances: Mapping[str, Advance], batch: int, coverage: Coverage) -> dict[str, Any]:
         """Call the step with the counters of a batch, and cover all batches for which it runs the same code."""
-        questions = Questions(batch, coverage.untried(), self._step.metrics.source.value_reaches_loss)
+        reaches_loss = self._step.metrics.source.value_reaches_loss
+        questions = Questions(batch, coverage.untried(), reaches_loss)
 
         def difference(counter: Any, recording: AbstractContextManager[None]) -> str | None:
             with ExitStack() as stack:
@@ -142,7 +150,8 @@ class Trials:
         if unrecorded is not None and not failure:
             questions.narrow(False, unrecorded)
         coverage.add(questions.alike)
-        return {"difference": line, "question": questions.line, "failure": failure}
+        suspect = next((quote(calls[0]) for calls in questions.askers if reaches_loss(calls, trusts_calls=True)), "")
+        return {"difference": line, "question": questions.line, "failure": failure, "suspect": suspect}
 
     def _tried(self, *conditions: AbstractContextManager[object], repeats: int = 0) -> str | None:
         """Return the difference under conditions that were made up. With repeats, look for a rare one, for two CPU seconds."""

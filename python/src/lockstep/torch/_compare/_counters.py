@@ -56,6 +56,8 @@ class Questions:
         """The batches that would have given the same answers so far."""
         self.line = ""
         """The last line that has told batches apart."""
+        self.askers: list[tuple[Call, ...]] = []
+        """The user's calls that were running at each question, without repetitions."""
 
     @contextmanager
     def recording(self) -> Iterator[None]:
@@ -70,6 +72,9 @@ class Questions:
 
         calls = stack()
         calls = tuple(call for call in calls if not call[0].co_filename.startswith(_INSTALLED)) or calls
+        if calls and calls not in self.askers:
+            self.askers.append(calls)
+
         is_truth = type(number.present) is bool
         if is_truth or _are_few(number.values(self.alike.data)) or (not is_text and self._reaches_loss(calls)):
             agrees = map(operator.eq, number.values(self.alike.data), repeat(number.present))
