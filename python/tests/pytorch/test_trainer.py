@@ -287,6 +287,18 @@ def test_accumulation_averages_each_batch_on_its_own(name: str, size: int, batch
     assert ("\nfeed:" in next(Path("runs").glob("*/job.yaml")).read_text()) == is_fed
 
 
+def test_adjust_keeps_the_weights_of_an_accumulation() -> None:
+    def create(folder: str) -> Any:
+        trainer = with_loss(MEANS["class weights"], folder, per_device_train_batch_size=3, learning_rate=0.1)
+        trainer.train_dataset = [{"input_ids": x["input_ids"][:3], "label": x["label"]} for x in trainer.train_dataset]
+        trainer.data_collator = transformers.default_data_collator
+        return trainer
+
+    (theirs := create("theirs")).train()
+    lockstep.torch.fit(ours := create("ours"), workers=1, overrides={"scale": {"machines": 1, "adjust": ["global_batch"]}})
+    torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
+
+
 def test_accumulation_follows_a_shuffling_loader_that_drops_its_last_batch() -> None:
     more = {"per_device_train_batch_size": 7, "dataloader_drop_last": True, "train_sampling_strategy": "random"}
     (theirs := classifier("theirs", Weighted, **more)).train()

@@ -51,23 +51,26 @@ def update_size(trainer: Any, loader: Any) -> int | None:
     return size * batches
 
 
-def accumulation(trainer: Any, loader: Any, step: Loss) -> TrainerAccumulation | None:
-    """Return how the Trainer accumulates the batches of its whole loader, if it does."""
+def accumulation(trainer: Any, loader: Any, step: Loss, *, adjusts: bool) -> TrainerAccumulation | None:
+    """Return how the Trainer accumulates the batches of its whole loader, if it does.
+
+    With adjusts, a plan may form other updates. A short update then needs no weights, but class weights and ignored labels still do.
+    """
     if not (records := update_size(trainer, loader)):
         return None
 
     per_update, base = trainer.args.gradient_accumulation_steps, getattr(loader, "base_dataloader", loader)
     size, batches = records // per_update, length(loader) or 0
     rebalances = bool(ancestor(base.batch_sampler, "transformers", "BatchRebalanceSampler"))
-    is_even = has_equal_batches = False  # any update of a stream may be short
-    if not (rebalances or isinstance(base.dataset, IterableDataset)):
+    is_even = has_equal_batches = adjusts  # any update of a stream may be short
+    if not (adjusts or rebalances or isinstance(base.dataset, IterableDataset)):
         last = len(getattr(base.batch_sampler, "sampler", base.dataset)) - size * (batches - 1)
         full_updates = (batches - (last < size)) // per_update
         is_even = full_updates * per_update == batches or trainer.state.max_steps <= full_updates
         has_equal_batches = is_even or last >= size or batches % per_update == 1
 
     # A job that shuffles by itself would drop the whole incomplete update, where the loader drops only its incomplete batch.
-    always_feeds = bool(getattr(base.batch_sampler, "drop_last", False) and batches % per_update)
+    always_feeds = not adjusts and bool(getattr(base.batch_sampler, "drop_last", False) and batches % per_update)
     remedy = without_accumulation(trainer)
     return TrainerAccumulation(size, per_update, is_even, remedy, always_feeds, step=step, has_equal_batches=has_equal_batches, rebalances=rebalances)
 

@@ -144,7 +144,7 @@ class _Loop:
 
         self._first_step, self._update_size = trainer.state.global_step, _batches.update_size(trainer, loader)
         self._loss = Loss(trainer, self._per_epoch)
-        self._accumulation = None if _adjusts(self._options) else _batches.accumulation(trainer, loader, self._loss)  # adjust forms other updates
+        self._accumulation = _batches.accumulation(trainer, loader, self._loss, adjusts=_adjusts(self._options))
         steps = trainer.state.max_steps - self._first_step
         skipped = more.get("steps_trained_in_current_epoch", 0) if checkpoint and not (saved or trainer.args.ignore_data_skip) else 0
         if skipped and steps > 0:
