@@ -299,6 +299,27 @@ def test_adjust_keeps_the_weights_of_an_accumulation() -> None:
     torch.testing.assert_close(ours.model.state_dict(), theirs.model.state_dict(), atol=2e-5, rtol=0)
 
 
+CHANGES = {
+    "max_grad_norm": lambda trainer: setattr(trainer.args, "max_grad_norm", 5),
+    "optimizer": lambda trainer: setattr(trainer, "optimizer", torch.optim.SGD(trainer.model.parameters())),
+    "lr_scheduler": lambda trainer: setattr(trainer, "lr_scheduler", transformers.get_constant_schedule(trainer.optimizer)),
+}
+
+
+@pytest.mark.parametrize("name", CHANGES)
+def test_a_callback_that_changes_a_setting_ends_the_training(name: str) -> None:
+    class Changing(transformers.TrainerCallback):
+        def on_epoch_end(self, *_: Any, **__: Any) -> None:
+            CHANGES[name](trainer)
+
+    trainer = classifier(eval_strategy="no", save_strategy="no")
+    trainer.add_callback(Changing())
+    start = trainer.model.classifier.weight.clone()
+    with pytest.raises(lockstep.InvalidJob, match=f"changed the Trainer's {name} after step 3"):
+        lockstep.torch.fit(trainer, workers=1)
+    assert not trainer.model.classifier.weight.equal(start)
+
+
 def test_accumulation_follows_a_shuffling_loader_that_drops_its_last_batch() -> None:
     more = {"per_device_train_batch_size": 7, "dataloader_drop_last": True, "train_sampling_strategy": "random"}
     (theirs := classifier("theirs", Weighted, **more)).train()
