@@ -3,7 +3,6 @@ package prepare
 import (
 	"context"
 	"fmt"
-	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -13,9 +12,6 @@ const (
 	// The training that measures new values uses at most about this many rows. A pretrained model is much slower, and
 	// needs fewer.
 	maxMeasuredRows, maxMeasuredRowsPretrained = 100_000, 10_000
-	// minSampleSteps is the number of steps that a training on a sample needs. The default model averages its weights over
-	// the last hundred steps, which must come well after the start.
-	minSampleSteps = 400
 )
 
 // NewValues is the plan for a second training, which measures a model on new values of a column whose groups explain
@@ -74,25 +70,7 @@ func (j *Job) TestingNewValues(n *NewValues, fold, folds int) (*job.Spec, error)
 	name := fmt.Sprintf("%.50s-new-values", j.Spec.Name) // A name has at most 63 characters.
 	settings := []job.Setting{{Path: "name", Value: name}, {Path: "data.test", Value: test}, {Path: "data.refit"}}
 	if n.Sample > 0 {
-		settings = append(settings, j.sampleSettings(n.Sample, folds)...)
+		settings = append(settings, j.fitted().SampleSettings(n.Sample, folds)...)
 	}
 	return j.Spec.With(settings...)
-}
-
-// sampleSettings adapts the settings that suit the whole table to a sample of the given number of rows.
-//
-// A large table has few epochs, a large batch and a tiny validation fraction. On the sample, these would leave the model
-// almost untrained, and the user would blame its low score on the new values.
-func (j *Job) sampleSettings(rows int64, folds int) (settings []job.Setting) {
-	validation := j.Spec.Data.Validation.Fraction
-	if validation > 0 {
-		validation = max(validation, 0.1)
-		settings = append(settings, job.Setting{Path: "data.validation.fraction", Value: validation})
-	}
-
-	// A job that gives only its steps gets epochs too, or it would repeat the sample for as long as the first training took.
-	steps, epochs := j.Length()
-	trained := float64(rows) * (1 - 1/float64(folds)) * (1 - validation)
-	needed := math.Ceil(float64(min(steps, minSampleSteps)*j.Spec.GlobalBatch) / trained)
-	return append(settings, job.Setting{Path: "epochs", Value: max(epochs, int(needed))})
 }

@@ -69,7 +69,7 @@ func TestAnOutputReplacesOnlyItsOwnKind(t *testing.T) {
 			"age,dose,ill\n20,0.5,yes\n",
 			"line,temperature,error\n3,71.5,0\n",
 			"id,text,error\n1,a,\n",
-			"file,error,cause\nmain.c,no such file,setup\n",
+			"file,error,cause\nmain.c,a missing header,setup\n",
 			"job,step,error,flaky\n7,build,,no\n",
 			`{"step":1,"record":7,"loss":0.5}` + "\n",
 			`{"text":"a","label":1}` + "\n",
