@@ -46,7 +46,7 @@ func TestRemediesCanBePasted(t *testing.T) {
 		{automatic, "day", func(i int) string { return fmt.Sprintf("%02d/%02d/2024", 1+i%12, 1+i%11) }, "data.dates"},
 		{written, "Owner's  price in $, with a name so long that the line would break", func(int) string { return "1" }, "data.columns.Owner"},
 		{written, "a=b", func(i int) string { return fmt.Sprint(i) }, "data.columns."},
-		{written + "schedule: plateau\n", "z", func(i int) string { return fmt.Sprint(i % 9) }, "data.validation.fraction"},
+		{written + "schedule: plateau\nresolved: true\n", "z", func(i int) string { return fmt.Sprint(i % 9) }, "data.validation.fraction"},
 	} {
 		writeThreeColumns(t, c.column, c.field)
 		find := func(prefix string, flags ...string) string {

@@ -39,9 +39,10 @@ func TestRareValuesAreIgnoredUnlessTheyHelp(t *testing.T) {
 		target func(r *rand.Rand, street int, effect, x float64) any
 		used   bool
 	}{
-		"noise":           {func(r *rand.Rand, _ int, _, x float64) any { return x*x+r.NormFloat64() > 1 }, false},
-		"rare class":      {func(r *rand.Rand, _ int, _, x float64) any { return x+r.NormFloat64() > 2.7 }, false},
-		"tells the town":  {func(r *rand.Rand, street int, _, _ float64) any { return float64(street%3) + r.NormFloat64() }, false},
+		"noise":      {func(r *rand.Rand, _ int, _, x float64) any { return x*x+r.NormFloat64() > 1 }, false},
+		"rare class": {func(r *rand.Rand, _ int, _, x float64) any { return x+r.NormFloat64() > 2.7 }, false},
+		// Groups that explain much of the target stay an input, even if another column explains the same.
+		"tells the town":  {func(r *rand.Rand, street int, _, _ float64) any { return float64(street%3) + r.NormFloat64() }, true},
 		"useful":          {func(r *rand.Rand, _ int, effect, x float64) any { return x+effect+r.NormFloat64() > 0 }, true},
 		"small but exact": {func(r *rand.Rand, _ int, effect, x float64) any { return 10*x + effect + r.NormFloat64()/3 }, true},
 		"heavy tails":     {func(r *rand.Rand, _ int, effect, _ float64) any { return math.Exp(effect + 2*r.NormFloat64()) }, true},
