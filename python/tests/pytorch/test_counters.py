@@ -1,9 +1,13 @@
 """fit knows for every step whether the loss depends on a counter, and code that only logs a counter still trains."""
 
+import itertools
 import json
 import math
 import os
+import shutil
+import sys
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -73,6 +77,48 @@ def test_a_ramp_that_ends_within_the_first_calls_of_fit() -> None:
     script, state = Script(), {"calls": 0}
     with refused("changes during the training .state.'calls'.*in step 1"):
         script.save(step=step)
+
+
+ITERATORS: dict[str, Callable[[], Any]] = {
+    "count": itertools.count,
+    "list": lambda: iter([0] * 100 + [200] * 1000),
+    "generator": lambda: (i for i in range(2000)),
+}
+
+
+@pytest.mark.parametrize("name", ITERATORS)
+def test_an_iterator_that_reaches_the_loss(name: str) -> None:
+    def step(batch: Batch) -> Tensor:
+        return script.loss(batch) * (2 if next(state["steps"]) >= 100 else 1)
+
+    script, state = Script(), {"steps": ITERATORS[name]()}
+    with refused("advances an iterator.*next.state"):
+        script.save(step=step, epochs=250)
+
+
+def test_an_iterator_that_is_advanced_without_next() -> None:
+    def step(batch: Batch) -> Tensor:
+        return script.loss(batch) * (2 if count() >= 100 else 1)
+
+    script, count = Script(), itertools.count().__next__
+    with refused("advances an iterator .count."):
+        script.save(step=step, epochs=250)
+
+
+def test_an_iterator_may_decide_only_what_is_logged() -> None:
+    def step(batch: Batch) -> Tensor:
+        if next(steps) % 100 == 99:
+            action()
+        return script.loss(batch) * next(iter([1.0]))
+
+    script, steps = Script(), itertools.count()
+    action: Callable[[], object] = sys.stdout.flush
+    script.save(step=step, epochs=250)
+    shutil.rmtree("job")
+
+    action = partial(script.module.bias.requires_grad_, False)
+    with refused("changes during the training .an iterator.*% 100 == 99"):
+        script.save(step=step, epochs=250)
 
 
 def test_a_branch_that_needs_a_file_may_only_log() -> None:

@@ -5,6 +5,7 @@ import inspect
 import linecache
 import os
 import sys
+import sysconfig
 import traceback
 from collections.abc import Callable, Iterable, Iterator
 from itertools import takewhile
@@ -17,10 +18,16 @@ import torch
 Call = tuple[CodeType, int]  # a running function, and its line
 
 LIBRARIES = (f"{Path(torch.__file__).parent}{os.sep}", f"{Path(__file__).parents[1]}{os.sep}", contextlib.__file__)
+INSTALLED = (sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"))
 
 
 def is_users(code: CodeType) -> bool:
     return not code.co_filename.startswith((*LIBRARIES, "<frozen"))
+
+
+def is_own(code: CodeType) -> bool:
+    """Like is_users, but without the code of Python and of any installed package."""
+    return is_users(code) and not code.co_filename.startswith(INSTALLED)
 
 
 def run_step(function: Callable[..., Any], *args: Any) -> Any:

@@ -19,9 +19,9 @@ from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import Step, quiet
 from lockstep.torch._capture._lines import line_of, lines_that_change, quote
-from lockstep.torch._capture._variables import ELEMENTS, GENERATORS, LIGHTNING, Elements, Variable
+from lockstep.torch._capture._variables import ELEMENTS, GENERATORS, LIGHTNING, Elements, Snapshot, Variable
 from lockstep.torch._capture._wrappers import replaced
-from lockstep.torch._compare import _isolation
+from lockstep.torch._compare import _isolation, _iterators
 from lockstep.torch._compare._assignments import check_assignments
 from lockstep.torch._compare._counters import Coverage, Questions, accepting_numbers
 from lockstep.torch._compare._reference import restored
@@ -51,6 +51,7 @@ class Trials:
         self._objects: list[Any] = []  # that a call of the step may change
         self._patience = 0.0  # seconds, for a trial on one thread; 0 once one has failed
         self._counters: list[Variable] = []  # of the script, with their values before and after a call
+        self._numbers: list[_iterators.Use] = []  # where each call takes a number from an iterator
         self._has_control = False  # a trial without any condition has had the job's trace
 
     def trace(self) -> Trace:
@@ -72,11 +73,13 @@ class Trials:
         """Raise InvalidJob unless the step has the job's trace for every batch that follows some steps of the job."""
         per_step = getattr(getattr(self._step, "function", None), "batches_per_step", 1)
         advances = _advances(self._step, schedule, self._counters, done, per_step)
-        if not advances or done >= schedule.steps:
+        batches = (schedule.steps - done) * per_step
+        if self._numbers:
+            advances["an iterator"] = _iterators.Future(self._numbers, batches).after
+        if not advances or batches <= 0:
             return
 
         self._step.metrics.source.read()  # a trial can open no file
-        batches = (schedule.steps - done) * per_step
         coverage = Coverage(batches)
         question = failure = suspect = ""
         for attempt in range(_MAX_TRIALS):
@@ -211,10 +214,12 @@ class Trials:
         """Refuse a step that differs from call to call. Return its counters, with their values before and after a call."""
         step, began = self._step, time.monotonic()
         with restored(self._tensors), step.recording() as records:
-            self.first = Trace(step, self._batch, self._tensors)
+            with _iterators.watching() as earlier:
+                self.first = Trace(step, self._batch, self._tensors)
             snapshot = step.snapshot()
             drawn = partial(_drawn, [x for x in snapshot.objects.values() if issubclass(type(x), GENERATORS)])
-            state, second = drawn(), Trace(step, self._batch, self._tensors)
+            with _iterators.watching() as uses:
+                state, second = drawn(), Trace(step, self._batch, self._tensors)
             changed = snapshot.changes()
         for variable in records:
             variable.undo()
@@ -225,11 +230,12 @@ class Trials:
             check_assignments(step, snapshot, step.optimizer)
 
         line = self.first.difference(second)
-        if read := [variable.name for variable in changed if self._is_read(variable)]:
+        if read := [variable.name for variable in changed if isinstance(variable.new, int | float) and self._is_read(variable)]:
             raise InvalidJob(
                 f"your training step changes {read[0]}, and the loss depends on it. Workers run no Python code, so the value "
                 f"would never change during the training. Remove the code that changes it{line or ''}"
             )
+        self._check_iterators([use for use in uses if any(use.iterator is x.iterator for x in earlier)], snapshot)
         if state != drawn():
             self._check_draws(drawn)
         if line is not None:
@@ -255,16 +261,33 @@ class Trials:
             )
         return [variable for variable in changed if _is_figure(variable)]
 
-    def _is_read(self, variable: Variable) -> bool:
-        """Report whether the loss reads a number that a module or the step's function holds itself."""
+    def _check_iterators(self, uses: list[_iterators.Use], snapshot: Snapshot) -> None:
+        """Refuse an iterator that the source shows to reach the loss. The numbers of any other one get trials, like a counter.
+
+        Trials alone would not do, because the first calls of fit have already used up the iterator's first items.
+        """
+        reaches_loss = partial(self._step.metrics.source.value_reaches_loss, trusts_calls=True)
+        lines = [quote(use.calls[0]) for use in uses if use.calls and reaches_loss(use.calls)]
+
+        # The step may also advance an iterator without next, or in a branch that the sample does not take.
+        names = [f" ({variable.name})" for variable in _iterators.held(snapshot) if self._is_read(variable, trusts_calls=True)]
+        if lines or names:
+            raise InvalidJob(
+                f"your training step advances an iterator{''.join(names[:1])}, and the loss depends on it. Workers run no Python "
+                f"code, so every step would get the same item. Take the next item in {in_callback()}, and store it in a variable "
+                f"that the step reads{''.join(lines[:1])}"
+            )
+        self._numbers = [use for use in uses if use.is_number]
+
+    def _is_read(self, variable: Variable, *, trusts_calls: bool = False) -> bool:
+        """Report whether the loss reads a variable that a module or the step's function holds itself."""
         function = getattr(self._step, "function", None) or self._step.loss
-        if not isinstance(variable.new, int | float):
-            return False
+        reaches_loss = partial(self._step.metrics.source.names_reach_loss, trusts_calls=trusts_calls)
         if variable.owner is function and hasattr(function, "__code__"):
-            return function is not self._step.loss and self._step.metrics.source.names_reach_loss({variable.key})
+            return function is not self._step.loss and reaches_loss({variable.key})
 
         owners = [*self._step.modules(), getattr(function, "__self__", function)]
-        return any(variable.owner is x for x in owners) and self._step.metrics.source.names_reach_loss({f".{variable.key}"})
+        return any(variable.owner is x for x in owners) and reaches_loss({f".{variable.key}"})
 
     def _check_draws(self, drawn: Callable[[], bytes]) -> None:
         """Refuse random numbers of Python or NumPy, unless they only decide what is logged."""

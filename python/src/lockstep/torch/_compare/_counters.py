@@ -12,7 +12,6 @@ import json
 import math
 import mmap
 import operator
-import sysconfig
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import repeat
@@ -21,13 +20,12 @@ from typing import Any
 import numpy as np
 from torch.overrides import TorchFunctionMode
 
-from lockstep.torch._capture._lines import Call, quote, stack
+from lockstep.torch._capture._lines import INSTALLED, Call, quote, stack
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._private import tree_map_only
 
 _MAX_BATCHES = 1 << 21  # of a longer training, the first ones and the last one are covered
 _FEW = 8  # answers to one question, which are all tried even if the source shows that they are only logged
-_INSTALLED = (sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"))
 
 
 class Coverage:
@@ -71,7 +69,7 @@ class Questions:
             return number.present
 
         calls = stack()
-        calls = tuple(call for call in calls if not call[0].co_filename.startswith(_INSTALLED)) or calls
+        calls = tuple(call for call in calls if not call[0].co_filename.startswith(INSTALLED)) or calls
         if calls and calls not in self.askers:
             self.askers.append(calls)
 
