@@ -489,3 +489,28 @@ def test_a_callback_may_read_a_fed_dataset_with_a_cache(kind: type[Augmented], l
     want = weights()
     records = kind()
     assert weights(on_epoch=lambda epoch: records[read + epoch.number]) == want
+
+
+class OwnNoise(Dataset):
+    """It draws from a generator of its own while its noise is on."""
+
+    def __init__(self, kind: str, noise: float) -> None:
+        self.noise = noise
+        self.rng: Any = {"Python": random.Random(1), "NumPy": np.random.default_rng(1), "PyTorch": torch.Generator().manual_seed(1)}[kind]
+
+    def __len__(self) -> int:
+        return len(X)
+
+    def __getitem__(self, index: int) -> Batch:
+        if not self.noise:
+            return X[index], Y[index]
+        draw = torch.rand((), generator=self.rng) if isinstance(self.rng, torch.Generator) else self.rng.random()
+        return X[index] + self.noise * draw, Y[index]
+
+
+@pytest.mark.filterwarnings("ignore:a callback has changed the training data")
+@pytest.mark.parametrize(("kind", "first"), [("Python", 1), ("NumPy", 1), ("NumPy", 0), ("PyTorch", 0)])
+def test_a_dataset_with_its_own_generator_draws_as_in_the_loop(kind: str, first: float) -> None:
+    script, ours, theirs = Script(), OwnNoise(kind, first), OwnNoise(kind, first)
+    script.fit(data=DataLoader(Subset(ours, range(len(X))), 16), epochs=2, on_epoch=lambda _: setattr(ours, "noise", 1))
+    assert_follows_the_loop(script, theirs, lambda: setattr(theirs, "noise", 1))

@@ -5,6 +5,7 @@ import math
 import shutil
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -18,7 +19,7 @@ from lockstep.torch._compare._step import ReadsPadding
 from lockstep.torch._feed._feeding import Feeding
 from lockstep.torch._feed._loader import parts_of
 from lockstep.torch._feed._reading import Splits
-from lockstep.torch._feed._seeds import seeded, snapshot
+from lockstep.torch._feed._seeds import own_snapshot, seeded, snapshot
 from lockstep.torch._feed._stream import Start
 from lockstep.torch._job import Job
 from lockstep.torch._private import BatchNorm
@@ -284,7 +285,9 @@ class Course:
         for arrays in self._data.arrays.values():
             shutil.rmtree(arrays.folder)
 
-        with seeded(parts_of(training.splits["train"]), (place.seed + reading.steps) % (1 << 32)):
+        parts = parts_of(training.splits["train"])
+        restore_own = own_snapshot(parts)
+        with seeded(parts, (place.seed + reading.steps) % (1 << 32)):
             data = self._data = Splits(self.folder, training, self._feeding)
         self._reading, self._data_checksum = reading, 0
 
@@ -299,6 +302,8 @@ class Course:
         start = reading.start and (position + reading.start[0], *reading.start[1:])
         if data.preview and not start and not training.steps_per_epoch:
             start = reading.epochs * whole, reading.epochs, data.preview.stream.state
+        if data.preview and start:  # the job reads its first steps once more
+            restore_own()
         data.continue_at(position, far=False, start=start)
 
     def has_other_records(self) -> bool:
@@ -307,7 +312,8 @@ class Course:
         if data.batched and data.indices is None:
             return False
 
-        with scratch() as folder, seeded(parts_of(data.loader)):
+        with scratch() as folder, seeded(parts_of(data.loader)), ExitStack() as undo:
+            undo.callback(own_snapshot(parts_of(data.loader)))
             again = Splits(Path(folder), replace(self.training, draws=1))
             if data.is_permuted:
                 again.permute()

@@ -12,7 +12,7 @@ from torch import Tensor
 from torch.utils.data import DataLoader, IterableDataset, default_collate, get_worker_info
 
 from lockstep.torch._feed._layout import Place, batch_axes, checksums, fields, same
-from lockstep.torch._feed._seeds import snapshot
+from lockstep.torch._feed._seeds import own_snapshot, snapshot
 
 _PROBE = 32  # records
 
@@ -46,7 +46,7 @@ def examine(loader: DataLoader[Any]) -> Collation:
     if loader.batch_sampler is None or (stream and loader.collate_fn is default_collate):
         return Collation()
 
-    restore = snapshot()
+    restore = snapshot(loader)
     try:
         if stream:
             dataset = copy.deepcopy(dataset)  # reading may use it up
@@ -69,10 +69,13 @@ def follows_generators(loader: DataLoader[Any]) -> bool:
         finally:
             restore()
 
+    restore_own = own_snapshot([loader])  # only after both reads, because a generator of the dataset must make them differ
     try:
         return read() == read()
     except Exception:  # noqa: BLE001 - as in examine
         return False
+    finally:
+        restore_own()
 
 
 def _spread(dataset: Any) -> list[int]:

@@ -7,8 +7,8 @@ Records count as fixed if reading all of them moves no generator, and a second r
 even a rare transform. The second finds what draws from elsewhere, such as a generator that is created for each record.
 
 Further test reads let most random loaders show that early. If the loader has num_workers, all tests happen only in its worker
-processes. Otherwise they advance any generator or counter inside the dataset, so the batches are reproducible but differ from
-those of the script's own loop.
+processes. Otherwise the generators of the dataset are set back afterwards. A counter inside the dataset stays advanced, so its
+batches are reproducible but differ from those of the script's own loop.
 """
 
 import math

@@ -1,6 +1,7 @@
 """Reads a few records in a way that can be repeated, to notice that a callback has changed the training data."""
 
 from collections.abc import Sized
+from contextlib import ExitStack
 from itertools import islice
 from typing import Any
 
@@ -10,7 +11,7 @@ from torch.utils.data import BatchSampler, DataLoader, IterableDataset, default_
 from lockstep.torch._feed._collation import worker_options
 from lockstep.torch._feed._layout import checksums
 from lockstep.torch._feed._loader import parts_of
-from lockstep.torch._feed._seeds import seeded
+from lockstep.torch._feed._seeds import own_snapshot, seeded
 
 _RECORDS = 32
 _BATCHES = 8  # of a list
@@ -28,7 +29,9 @@ def can_probe(data: Any) -> bool:
 
 def probe(data: Any) -> object:
     """Return a value that is equal while a loader, a dataset or a list gives the same records for the same random numbers."""
-    with seeded(parts_of(data)):
+    with ExitStack() as undo:
+        undo.callback(own_snapshot(parts_of(data)))
+        undo.enter_context(seeded(parts_of(data)))
         if isinstance(data, list | tuple):
             return len(data), [checksums(data[i]) for i in _spread(len(data), _BATCHES)]
         if not isinstance(data, DataLoader):

@@ -200,7 +200,7 @@ class Splits:
         if self._must_feed():  # the weights of an accumulation depend on which records share a batch
             return False
         if source.once and (feeding or not self._training.steps_per_epoch):
-            restore = snapshot(source.loader)
+            restore = snapshot(self.loader)
             with suppress(_loader.Varies, _Uneven):
                 self._read_fixed(replace(source))
                 return True

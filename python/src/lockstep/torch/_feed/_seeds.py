@@ -61,9 +61,33 @@ def global_state() -> bytes:
 
 def state_reader(owners: Iterable[object]) -> Callable[[], bytes]:
     """Return a function like global_state, which also covers all generators that some objects lead to."""
-    objects = Snapshot({"data": {str(i): x for i, x in enumerate(owners)}}).objects.values()
-    found = [x for x in objects if issubclass(type(x), (*GENERATORS, torch.Generator)) and not isinstance(x, random.SystemRandom)]
+    found = _own_generators(owners)
     return lambda: global_state() + pickle.dumps([x.get_state().numpy() if isinstance(x, torch.Generator) else x for x in found])
+
+
+def own_snapshot(owners: Iterable[object]) -> Callable[[], None]:
+    """Return a function that takes all generators that some objects lead to, such as a dataset's own, back to their present state."""
+    undo: list[Callable[[], object]] = []
+    for x in _own_generators(owners):
+        if isinstance(x, np.random.Generator):
+            undo.append(partial(setattr, x.bit_generator, "state", x.bit_generator.state))
+        elif isinstance(x, random.Random):
+            undo.append(partial(x.setstate, x.getstate()))
+        elif isinstance(x, np.random.RandomState):
+            undo.append(partial(x.set_state, x.get_state(legacy=False)))
+        else:
+            undo.append(partial(x.set_state, x.get_state()))
+
+    def restore() -> None:
+        for action in undo:
+            action()
+
+    return restore
+
+
+def _own_generators(owners: Iterable[object]) -> list[Any]:
+    objects = Snapshot({"data": {str(i): x for i, x in enumerate(owners)}}).objects.values()
+    return [x for x in objects if issubclass(type(x), (*GENERATORS, torch.Generator)) and not isinstance(x, random.SystemRandom)]
 
 
 class Generators:
@@ -99,9 +123,15 @@ class Generators:
 
 
 def snapshot(*loaders: object) -> Callable[[], None]:
-    """Return a function that takes the global generators, and those of some DataLoaders, back to their present state."""
+    """Return a function that takes the global generators, and those of some loaders and their datasets, back to their present state."""
     generators = Generators([*loaders, *(getattr(loader, "sampler", None) for loader in loaders)])
-    return partial(generators.set, generators.get())
+    state, restore_own = generators.get(), own_snapshot(loaders)
+
+    def restore() -> None:
+        restore_own()
+        generators.set(state)
+
+    return restore
 
 
 @contextmanager
