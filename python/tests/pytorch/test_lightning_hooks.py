@@ -129,3 +129,14 @@ class Impatient(pl.Callback):
 def test_a_callback_that_decides_by_a_sampled_metric_is_refused() -> None:
     with pytest.raises(lockstep.InvalidJob, match="(?s)Impatient.on_train_epoch_start changes the training.*should_stop = True"):
         lockstep.torch.fit(*build("ours", lambda: Measuring("named"), lambda: [Impatient()]), loader(), validation())
+
+
+class Ramp(Classifier):
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        return super().training_step(batch, batch_idx) * (1 + self.current_epoch)
+
+
+@pytest.mark.filterwarnings("error:a callback has changed")
+def test_a_loss_follows_the_epoch_without_a_message(capsys: pytest.CaptureFixture[str]) -> None:
+    assert_same(*compare(Ramp, max_epochs=2), "val_loss")
+    assert "has changed" not in capsys.readouterr().err

@@ -20,6 +20,7 @@ from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._modes import following_modes, in_modes, modes_of
 from lockstep.torch._capture._variables import ABSENT, ELEMENTS, Elements, Snapshot, Variable, same
+from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._feed._layout import checksum
 from lockstep.torch._feed._loader import parts_of
 from lockstep.torch._feed._probe import can_probe, probe
@@ -31,6 +32,7 @@ from lockstep.torch._remedies import in_stages
 from lockstep.torch._weights import named_tensors
 
 _LARGE, _STRIDE = 1 << 18, 251  # elements
+BY_EPOCH = "the loss, which depends on current_epoch"  # a change that the script asks for, so it needs no message
 _EVALUATION = "if your evaluation code made that change by accident, undo it in the callback"
 _BATCH_NORM = (
     "if that was not intended, call module.eval() before you evaluate, because a forward pass in training mode updates the "
@@ -261,15 +263,30 @@ class Monitor:
         return [f"the mode of {named[m]} to {'training' if modes[m] else 'eval'}" for m in switched]
 
     def _compare_loss(self, change: Change, switched: list[str]) -> None:
+        if (line := self._difference_with_records()) is None:
+            return
+        change.of_network = True
+
+        # Lightning's step holds current_epoch. That is the only cause if the loss is the job's with the earlier value.
+        function = getattr(self._job.step, "function", None)
+        epoch = next((x for x in change.variables if x.owner is function and x.key == "epoch" and hasattr(function, "advance_trainer")), None)
+        if epoch:
+            with replaced(function, "epoch", epoch.old):
+                if self._difference_with_records() is None:
+                    change.what.append(BY_EPOCH)
+                    return
+
+        names = [variable.name for variable in change.variables if variable.kind == "step" and variable is not epoch]
+        change.what.append(switched[0] if switched else f"a value that the loss reads ({_some(names) or line.strip()})")
+        change.doubt = _EVALUATION
+
+    def _difference_with_records(self) -> str | None:
+        """Like difference, but the step's metrics read true values. Its counters and lists stay as they are."""
         with self._job.step.recording() as records:
             line = self.difference()
         for variable in records:
             variable.undo()
-
-        if line is not None:
-            names = [variable.name for variable in change.variables if variable.kind == "step"]
-            change.what.append(switched[0] if switched else f"a value that the loss reads ({_some(names) or line.strip()})")
-            change.of_network, change.doubt = True, _EVALUATION
+        return line
 
     def _baseline(self) -> object:
         """Return the result of _probe. Records that differ in every reading show nothing."""

@@ -25,7 +25,7 @@ from lockstep._progress import say
 from lockstep._train import Hooks, Logger
 from lockstep._warnings import warn
 from lockstep.torch._capture._variables import Snapshot
-from lockstep.torch._changes import Change, Monitor
+from lockstep.torch._changes import BY_EPOCH, Change, Monitor
 from lockstep.torch._course import Course, Cursor
 from lockstep.torch._private import mark_stepped
 from lockstep.torch._recipe._plan import Plan
@@ -302,7 +302,7 @@ class Epochs:
         self.handed_over = True
         if change.doubt:
             warn(f"{message}. The training continues with that change; {change.doubt}")
-        else:
+        elif change.what != [BY_EPOCH]:
             say(f"lockstep: {message}; the training goes on with that change")
 
     def _check_schedulers(self, change: Change, *, is_due: bool) -> None:
