@@ -49,6 +49,11 @@ def test_a_factor_that_differs_in_a_few_steps(name: str) -> None:
         save(FACTORS[name])
 
 
+def test_a_refusal_has_the_first_step_that_differs() -> None:
+    with refused("differently in step 22. "):
+        save(lambda step: 2 if step > 20 else 1)
+
+
 def test_a_counter_with_too_many_values_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("lockstep.torch._compare._constancy._MAX_TRIALS", 4)
     with refused("cannot rule out.*TABLE.step"):

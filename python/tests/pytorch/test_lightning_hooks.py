@@ -137,6 +137,19 @@ class Ramp(Classifier):
 
 
 @pytest.mark.filterwarnings("error:a callback has changed")
-def test_a_loss_follows_the_epoch_without_a_message(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_loss_follows_the_epoch_without_a_message(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("lockstep._progress._LINE_EVERY", 0)
     assert_same(*compare(Ramp, max_epochs=2), "val_loss")
-    assert "has changed" not in capsys.readouterr().err
+    printed = capsys.readouterr().err
+    assert "has changed" not in printed
+    assert "training:" not in printed  # the Trainer's progress bar is off
+
+
+class RampByStep(Classifier):
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        return super().training_step(batch, batch_idx) * min(2, 1 + self.global_step / 5)
+
+
+def test_a_ramp_by_the_step_is_told_to_use_the_epoch() -> None:
+    with pytest.raises(lockstep.InvalidJob, match="global_step.* in step 2. .*Use current_epoch"):
+        lockstep.torch.fit(*build("ours", RampByStep), loader())

@@ -37,6 +37,7 @@ _FACTORS = (0.875, 1e-4, 10)  # for the numbers that metrics read: one that asse
 _REJECTIONS = (AssertionError, ArithmeticError, LookupError, RuntimeError, ValueError, SystemExit)  # of such numbers, by the user's code
 _DRAWS = 200  # calls of a step that logs at random
 _MAX_TRIALS = 256  # with different values of the counters
+_SEARCHES = 8  # trials that look for the first step that differs, for a message
 _MAX_APPENDED = 1 << 22  # items, by which a trial lets a list grow
 
 
@@ -93,13 +94,16 @@ class Trials:
             suspect = suspect or outcome["suspect"]
             if outcome["difference"] is not None:
                 # Find the counter and the condition that are to blame. The condition shows only against all batches.
+                batch = self._first_difference(advances, batch)
                 alone = ((name, self._isolated(partial(self._try_batch, {name: x}, batch, Coverage(batches)))) for name, x in advances.items())
                 cause, outcome = next(((name, x) for name, x in alone if x and x["difference"] is not None), ("its counters", outcome))
                 lines = dict.fromkeys([outcome["question"], outcome["difference"]])
+                advice = f"Keep that value constant, or set it in {in_callback()}"
+                advice = remedy(advice, trainer=advice, lightning=f"Use current_epoch instead, or set the value in {in_callback()}")
                 raise InvalidJob(
                     f"the loss depends on a value that changes during the training ({cause}), and would be computed differently "
-                    f"in step {done + batch // per_step + 1}. That is not supported, because fit traces the step only once. Keep "
-                    f"that value constant, or set it in {in_callback()}{''.join(lines)}"
+                    f"in step {done + batch // per_step + 1}. That is not supported, because fit traces the step only once. "
+                    f"{advice}{''.join(lines)}"
                 )
 
         if len(coverage.untried()):
@@ -115,6 +119,17 @@ class Trials:
             )
         if failure:
             _warn_unchecked(failure)
+
+    def _first_difference(self, advances: Mapping[str, Advance], known: int) -> int:
+        """Return the first batch whose loss differs from the job's, or a known one if a few trials find no earlier one."""
+        coverage = Coverage(known + 1)
+        for _ in range(_SEARCHES):
+            if (batch := int(min(coverage.untried()[:1], default=known))) == known:
+                break
+            outcome = self._isolated(partial(self._try_batch, advances, batch, coverage))
+            if outcome and outcome["difference"] is not None:
+                return batch
+        return known
 
     def _try_batch(self, advances: Mapping[str, Advance], batch: int, coverage: Coverage) -> dict[str, Any]:
         """Call the step with the counters of a batch, and cover all batches for which it runs the same code."""
@@ -348,7 +363,7 @@ def _advances(step: Step, schedule: Schedule, counters: Sequence[Variable], done
     owners = [x for m in step.modules() for x in (m, vars(m).get("_trainer"))]
     kinds = {kind for x in owners for kind in type(x).__mro__ if kind.__module__.partition(".")[0] in LIGHTNING}
     if advance := getattr(getattr(step, "function", None), "advance_trainer", None):
-        found["the Trainer's state"] = advance
+        found[remedy("global_step or batch_idx", trainer="state.global_step or state.epoch")] = advance
     elif kinds := {kind for kind in kinds if "global_step" in vars(kind)}:
         found["global_step or current_epoch"] = lambda batches: _in_lightning(kinds, schedule.steps_per_epoch, done + batches)
 

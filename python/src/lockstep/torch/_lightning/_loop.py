@@ -57,6 +57,8 @@ def train(trainer: Any, arguments: list[Any], fit: Callable[..., Model], options
         )
 
     options["precision"] = options.get("precision") or _review.PRECISIONS[trainer.precision]
+    if options.get("progress") is None and trainer.progress_bar_callback is None:  # as with enable_progress_bar=False
+        options["progress"] = False
     loop = _Loop(trainer, fit, options)
     with replaced(trainer, "_run_stage", loop.run_stage), for_trainer(lightning=True):
         trainer.fit(*arguments, **named)
