@@ -209,3 +209,17 @@ def test_stopping_within_a_resumed_epoch_writes_the_model() -> None:
     lockstep.torch.load(loaded := classifier().model, "out.safetensors")
     assert trainer.state.global_step == 7
     torch.testing.assert_close(loaded.state_dict(), trainer.model.state_dict())
+
+
+class LogsInLoss(transformers.Trainer):
+    def compute_loss(self, model: Any, inputs: Any, **_: Any) -> Any:
+        loss = model(**inputs).loss
+        self.log({"inner": loss.item()})
+        return loss
+
+
+@pytest.mark.filterwarnings("ignore:the metrics and assertions below will not run")
+def test_trial_calls_leave_no_entry_in_the_log() -> None:
+    lockstep.torch.fit(trainer := classifier(kind=LogsInLoss, eval_strategy="no", num_train_epochs=1), workers=1, threads=1)
+    assert "train_loss" in trainer.state.log_history[-1]
+    assert not [entry for entry in trainer.state.log_history if "inner" in entry]

@@ -72,7 +72,10 @@ class Loss:
 
         if overrides(trainer, "_prepare_inputs"):
             batch = trainer._prepare_inputs(batch)
-        with replaced(self._sft, "compute_loss", _without_kernel) if self._sft and not original else nullcontext():
+        with (
+            replaced(self._sft, "compute_loss", _without_kernel) if self._sft and not original else nullcontext(),
+            replaced(trainer, "log", lambda *_, **__: None),  # the values are those of sample records, and of no real step
+        ):
             return trainer.compute_loss(trainer.model, batch, num_items_in_batch=count)
 
     def _trial(self, batch: Any, counts: int, *, original: bool = False) -> float:
