@@ -202,6 +202,11 @@ def test_a_trial_that_needs_a_file_or_a_random_flag_is_named() -> None:
         os.listdir()
         return plain(batch) * (1 + (state["calls"] > 9))
 
+    def logs(batch: Any) -> Tensor:
+        state["calls"] += 1
+        print(state["calls"], os.listdir())
+        return plain(batch)
+
     def switch(on: bool) -> None:
         flags.double = on
 
@@ -212,7 +217,9 @@ def test_a_trial_that_needs_a_file_or_a_random_flag_is_named() -> None:
     script, state, flags, generator = Script(RECIPES["validation"]), {"calls": 0}, SimpleNamespace(double=False), random.Random(0)
     plain, options = script.step, {"optimizer": script.optimizer, "epochs": 9}
     with pytest.warns(UserWarning, match="could not check whether the loss depends on a counter.*no access to files"):
-        lockstep.torch.save("job", script.module, script.loader, step=step, **options)
+        lockstep.torch.save("job", script.module, script.loader, step=logs, **options)
+    with pytest.warns(UserWarning, match="could not check"), pytest.raises(lockstep.InvalidJob, match="(?s)seems to depend on a counter.*no access to files.*> 9"):
+        lockstep.torch.save("other", script.module, script.loader, step=step, **options)
     with pytest.raises(lockstep.InvalidJob, match="draws from random"):
         lockstep.torch.save("other", script.module, script.loader, step=rarely, **options)
 

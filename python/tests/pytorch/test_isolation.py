@@ -87,7 +87,9 @@ def test_a_failing_fork_gives_a_warning(monkeypatch: pytest.MonkeyPatch) -> None
 
     monkeypatch.setattr(os, "fork", fork)
     with pytest.warns(UserWarning, match="could not check.*cannot start a process.*Cannot allocate memory"):
-        assert Counting(1.0).fit().metrics["train_loss"] < 1
+        assert CountingInTensor().fit().metrics["train_loss"] < 1
+    with pytest.warns(UserWarning, match="could not check"), refused("seems to depend on a counter.*cannot start a process.*self.factor"):
+        Counting(2.0).save()
 
 
 def test_a_crashed_trial_is_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -107,7 +109,7 @@ def test_a_trial_that_always_crashes_is_refused(monkeypatch: pytest.MonkeyPatch)
 def test_a_system_on_which_every_fork_crashes_gives_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
     crash_forks(monkeypatch, range(1000))
     with pytest.warns(UserWarning, match="could not check.*has crashed"):
-        Counting(1.0).save()
+        CountingInTensor().save()
 
 
 def test_an_open_client_crashes_no_trial(plain_cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -26,9 +26,7 @@ _IN_PLACE = ("update", "fill_", "copy_", "mul_")  # methods of a parameter group
 
 def check_assignments(step: Step, snapshot: Snapshot, optimizer: optim.Optimizer) -> None:
     """Raise ChangesOptimizer if the step, or a function that it may call, assigns a setting or steps a scheduler."""
-    values: _Values = defaultdict(list)
-    for owner in snapshot.objects.values():
-        _add_variables(values, owner)
+    values = _values_of(snapshot)
     nodes = list(_called_source(step, values))
 
     identities = {id(x) for x in (optimizer.param_groups, *optimizer.param_groups)}
@@ -50,6 +48,18 @@ def check_assignments(step: Step, snapshot: Snapshot, optimizer: optim.Optimizer
                 continue
         if settings := [key for key in keys if key in optimizer.defaults]:  # the script may keep notes under other keys
             raise refusal("the step", settings[0], line=quote((code, node.lineno)))
+
+
+def called_source(step: Step) -> Iterator[tuple[CodeType, ast.AST]]:
+    """Yield the syntax nodes of the user's functions that a call of the step may run."""
+    return _called_source(step, _values_of(step.snapshot()))
+
+
+def _values_of(snapshot: Snapshot) -> _Values:
+    values: _Values = defaultdict(list)
+    for owner in snapshot.objects.values():
+        _add_variables(values, owner)
+    return values
 
 
 def _add_variables(values: _Values, owner: Any) -> None:

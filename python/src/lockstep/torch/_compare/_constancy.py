@@ -26,6 +26,7 @@ from lockstep.torch._compare._assignments import check_assignments
 from lockstep.torch._compare._counters import Coverage, Questions, accepting_numbers
 from lockstep.torch._compare._reference import restored
 from lockstep.torch._compare._trace import Trace
+from lockstep.torch._compare._untried import counter_line
 from lockstep.torch._feed._seeds import random_state
 from lockstep.torch._recipe._schedule import Schedule
 from lockstep.torch._recipe._settings import ChangesOptimizer
@@ -51,6 +52,7 @@ class Trials:
         self._buffers = {name: x for name, x in tensors.items() if not isinstance(x, nn.Parameter)}
         self._objects: list[Any] = []  # that a call of the step may change
         self._patience = 0.0  # seconds, for a trial on one thread; 0 once one has failed
+        self._obstacle = ""  # why one has failed
         self._counters: list[Variable] = []  # of the script, with their values before and after a call
         self._numbers: list[_iterators.Use] = []  # where each call takes a number from an iterator
         self._has_control = False  # a trial without any condition has had the job's trace
@@ -83,15 +85,18 @@ class Trials:
         self._step.metrics.source.read()  # a trial can open no file
         coverage = Coverage(batches)
         question = failure = suspect = ""
+        has_finished = False  # the step has run to its end in some trial
         for attempt in range(_MAX_TRIALS):
             if not len(untried := coverage.untried()):
                 break
             batch = int(untried[0 if attempt % 2 else -1])  # a change often shows at one end of the training
             if (outcome := self._isolated(partial(self._try_batch, advances, batch, coverage))) is None:
+                self._check_source(self._obstacle)
                 return
 
             question, failure = outcome["question"], failure or outcome["failure"]
             suspect = suspect or outcome["suspect"]
+            has_finished |= not outcome["failure"]
             if outcome["difference"] is not None:
                 # Find the counter and the condition that are to blame. The condition shows only against all batches.
                 batch = self._first_difference(advances, batch)
@@ -113,12 +118,16 @@ class Trials:
                 f"float(value) directly to the logger. Otherwise move that code to {in_callback()}{question}"
             )
         if failure and suspect:  # they may be from different trials, because a failure hides the lines after it
-            raise InvalidJob(
-                "the loss seems to depend on a counter through the line below, and fit cannot rule that out, because "
-                f"{failure}. Move the code that depends on the counter to {in_callback()}{suspect}"
-            )
+            raise _suspicion(failure, suspect)
+        if not has_finished:
+            self._check_source(failure)
         if failure:
             _warn_unchecked(failure)
+
+    def _check_source(self, obstacle: str) -> None:
+        """Refuse a step that no trial can run, if its source shows that a counter reaches the loss."""
+        if line := counter_line(self._step, self._counters, self.first.functions()):
+            raise _suspicion(obstacle, line)
 
     def _first_difference(self, advances: Mapping[str, Advance], known: int) -> int:
         """Return the first batch whose loss differs from the job's, or a known one if a few trials find no earlier one."""
@@ -211,7 +220,7 @@ class Trials:
                     f"{in_callback()}"
                 ) from None
 
-            self._patience = 0
+            self._patience, self._obstacle = 0, str(cause)
             _warn_unchecked(cause)
             return None
 
@@ -334,6 +343,13 @@ class Trials:
                     "that value changes. That is not supported, because workers run no Python code. Keep the value as a "
                     f"tensor, and use torch.where for conditions{quote(reads[0]) if len(reads) == 1 else ''}{line}"
                 )
+
+
+def _suspicion(obstacle: str, line: str) -> InvalidJob:
+    return InvalidJob(
+        "the loss seems to depend on a counter through the line below, and fit cannot rule that out, because "
+        f"{obstacle}. Move the code that depends on the counter to {in_callback()}{line}"
+    )
 
 
 def _warn_unchecked(cause: object) -> None:

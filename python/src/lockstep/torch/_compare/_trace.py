@@ -6,6 +6,7 @@ Python supplies, by value. A job repeats the computation of one call. So it trai
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from types import CodeType
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -99,6 +100,10 @@ class Trace:
         self._loss, self._calls = recorder.node("loss", [loss]), recorder.calls
         self.coin_flips = [quote(call) for call in recorder.coin_flips]
         """The lines that read a random number into Python."""
+
+    def functions(self) -> set[CodeType]:
+        """Return the functions of the step that have called operators. The call of the node "loss" is the caller of fit."""
+        return {call[0] for call in self._calls if call and call != self._loss.call}
 
     def read_source(self) -> None:
         """Bring the files of its lines into the cache of quote."""
