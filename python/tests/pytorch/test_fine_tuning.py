@@ -38,7 +38,7 @@ class Unfreezing(pl.callbacks.BaseFinetuning):
 @pytest.mark.filterwarnings("error:.*eval mode", "error:.*it is not trained")
 def test_unfreezing_in_stages(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr(_progress, "_LINE_EVERY", 0)
-    assert_same(*compare(Layered, lambda: [Unfreezing()], max_epochs=4), "val_loss")
+    assert_same(*compare(Layered, lambda: [Unfreezing()], max_epochs=4, enable_progress_bar=True), "val_loss")
 
     shown = capsys.readouterr().err
     assert "stopped" not in shown
