@@ -57,8 +57,8 @@ func TestOnlyNewJobsBeyondAWindowArePreshuffled(t *testing.T) {
 	} {
 		j := read(text, c.sets)
 		warned := slices.ContainsFunc(j.Warnings(), func(w dataset.Warning) bool { return w.Field == "preshuffle" })
-		if j.Spec.Edition != c.edition || j.Train.Manifest.Preshuffled != c.preshuffled || warned != c.warned {
-			t.Errorf("%+v: edition %d, preshuffled %v, warned %v", c, j.Spec.Edition, j.Train.Manifest.Preshuffled, warned)
+		if impliedEdition(t, j.Spec) != c.edition || j.Train.Manifest.Preshuffled != c.preshuffled || warned != c.warned {
+			t.Errorf("%+v: edition %d, preshuffled %v, warned %v", c, impliedEdition(t, j.Spec), j.Train.Manifest.Preshuffled, warned)
 		}
 		if notes := strings.Join(j.Notes(), "\n"); warned && !strings.Contains(notes, "`--set edition=11`") {
 			t.Errorf("%s: the remedy lacks the edition: %s", c.sets, notes)
