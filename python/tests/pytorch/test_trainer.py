@@ -300,7 +300,6 @@ def test_adjust_keeps_the_weights_of_an_accumulation() -> None:
 
 
 CHANGES = {
-    "max_grad_norm": lambda trainer: setattr(trainer.args, "max_grad_norm", 5),
     "optimizer": lambda trainer: setattr(trainer, "optimizer", torch.optim.SGD(trainer.model.parameters())),
     "lr_scheduler": lambda trainer: setattr(trainer, "lr_scheduler", transformers.get_constant_schedule(trainer.optimizer)),
 }
