@@ -20,6 +20,7 @@ optimizer: {adam: 0.01}
 epochs: 1
 global_batch: 8
 schedule: plateau
+resolved: true
 """
 
 
@@ -31,7 +32,7 @@ def pasted(message: object) -> Any:
 
 @pytest.fixture
 def job() -> str:
-    """A job that lacks validation data, on a table with a constant column."""
+    """A job that lacks validation data and, being resolved, gets none by default, on a table with a constant column."""
     Path("t.csv").write_text("x,Owner's price ($),y\n" + "".join(f"{i * 7919 % 1009}.5,1,{i * i % 97}.25\n" for i in range(200)))
     Path("job.yaml").write_text(JOB)
     return "job.yaml"
