@@ -238,7 +238,8 @@ func TestFedBatchesTrainLikeStoredOnes(t *testing.T) {
 	job := writeFedJob(t, dir)
 	noError(t, os.WriteFile(filepath.Join(dir, "all.safetensors"), fedjob.Records(0, fedjob.Steps*fedjob.GlobalBatch), 0o644))
 	train := func(settings ...string) ([]safetensors.Tensor, string) {
-		s := startLoader(t, job, append([]string{"train", "--workers=1"}, settings...)...)
+		// A new job would get the newest edition, and so hide the one that feed implies.
+		s := startLoader(t, job, append([]string{"train", "--workers=1", "--set=edition=9"}, settings...)...)
 		s.batch = func(step int64) []byte { return fedjob.Records(int(step)*fedjob.GlobalBatch, fedjob.GlobalBatch) }
 		s.finish()
 
