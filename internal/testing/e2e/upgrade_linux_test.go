@@ -31,8 +31,19 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 	tier.From(t, tier.All)
 	previous, current := previousProgram(t), program("lockstep")
 	const length, short = "steps=3900", "steps=50" // 25 epochs, of which each replacement takes two
-	const oldEdition = "edition=14"                // The workers of the previous release cannot train a later one.
 	u := newUpgrade(t, previous)
+
+	// The short job is resolved by the previous release. Otherwise it would get the defaults of whichever release leads.
+	resolved, err := exec.CommandContext(t.Context(), previous, "validate", jobFile, "--resolved", "--set", short).Output()
+	noError(t, err)
+	submitShort := func() string {
+		r := u.request(jobFile, "workers.min=3")
+		r.JobYaml = resolved
+		answer, err := u.client.Submit(u.context(), r)
+		noError(t, err)
+		return answer.JobId
+	}
+
 	raisesLog := u.state(u.addresses[0]).NewestLogVersion < buildinfo.LogVersion
 	id := u.submitPaced(length, "workers.min=3", "checkpoint.every=40")
 	backup, oldData := filepath.Join(u.dir, "backup"), filepath.Join(u.dir, "copy")
@@ -44,7 +55,7 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 	// A new leader writes entries and a snapshot.
 	u.replace("c3", previous, u.kill, "can still be put back")
 	u.replace("w2", current, u.kill, "2 of 3 workers")
-	queued := u.submit(jobFile, short, oldEdition, "workers.min=3")
+	queued := submitShort()
 	u.run("cluster", "backup", backup)
 
 	// The previous release is put back, leads again, and reads them.
@@ -68,10 +79,10 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 	shortHash := hashAlone(t, previous, short)
 	u.expect(queued, shortHash)
 
-	// An old worker also trains a job that the upgraded coordinators have resolved.
+	// An old worker also trains a job that the upgraded coordinators have accepted.
 	u.terminate("w3")
 	u.launch("w3", previous)
-	u.expect(u.submit(jobFile, short, oldEdition, "workers.min=3"), shortHash)
+	u.expect(submitShort(), shortHash)
 
 	if raisesLog {
 		u.refuses("c3", previous, oldData)
@@ -79,7 +90,7 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 		// The previous release continues on the data of the upgraded cluster.
 		u.restart(previous, "c1", "c2", "c3")
 		u.expect(queued, shortHash)
-		u.expect(u.submit(jobFile, short, oldEdition, "workers.min=3"), shortHash)
+		u.expect(submitShort(), shortHash)
 		u.terminate("c3")
 	}
 
@@ -97,7 +108,7 @@ func TestRollingUpgradeKeepsTheHash(t *testing.T) {
 
 func TestRollingUpgradeDuringAnUpload(t *testing.T) {
 	tier.From(t, tier.All)
-	const job = "{name: net, data: {format: csv, train: train.csv, target: y}, model: [dense: 1], loss: mse, optimizer: sgd, epochs: 1, global_batch: 2, lanes: 2}"
+	const job = "{name: net, data: {format: csv, train: train.csv, target: y}, model: [dense: 1], loss: mse, optimizer: sgd, epochs: 1, global_batch: 2, lanes: 2, edition: 14}"
 	u, dir := newUpgrade(t, previousProgram(t)), t.TempDir()
 	files := []string{filepath.Join(dir, "train.csv"), filepath.Join(dir, "padding")}
 	noError(t, os.WriteFile(files[0], []byte("x,y\n1,2\n2,4\n3,6\n4,8\n"), 0o600))
