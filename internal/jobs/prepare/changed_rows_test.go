@@ -89,7 +89,7 @@ func TestChangedRowsWithoutIDGetNoTestScore(t *testing.T) {
 		t.Error("the changed rows count as new")
 	}
 
-	// Row numbers are no id, so rows that have only moved are still recognized by their inputs.
+	// Row numbers do not count as an id, so rows that have only moved are still recognized by their inputs.
 	for _, rows := range [][]string{monthlyExport(0, 50, 500, rowNumber), monthlyExport(1, 400, 600, rowNumber)} {
 		second, err := resolveTable(t, root, continuedTable, exportHeader, rows)
 		noError(t, err)

@@ -32,7 +32,7 @@ func mustWeightedJob(t *testing.T, set ...string) *prepare.Job {
 	return j
 }
 
-// The scores are those of scikit-learn's dummy estimators with sample_weight.
+// The expected scores come from scikit-learn's dummy estimators with sample_weight.
 func TestBaselinesUseRowWeights(t *testing.T) {
 	for _, c := range []struct {
 		target, loss, answer string

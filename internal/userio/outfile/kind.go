@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 )
 
-// Kind is what an output contains. An output replaces only a file of its own kind, because any other file shows that the
+// Kind describes an output's content. An output replaces only a file of its own kind, because any other file shows that the
 // user has mistaken the flag or the name. The kind of a file is judged by its content, since its name proves nothing.
 //
 // A Kind's value completes the sentence "the file is not …".

@@ -34,7 +34,7 @@ type Groups struct {
 	Values int    // Values is the number of distinct values, counted up to a few thousand.
 }
 
-// CanHoldOut reports whether the column has so many values that a fifth of them is worth testing on.
+// CanHoldOut reports whether the column has enough values to test a model on a fifth of them.
 func (g Groups) CanHoldOut() bool { return g.Values >= 20 }
 
 // targetSums holds the sums of the targets of some rows, and of their squares. A number uses the first element of sum,

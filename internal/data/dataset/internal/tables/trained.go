@@ -66,7 +66,7 @@ func HasTrainedRows(ctx context.Context, o *CSV, e *core.Env, whole core.Split, 
 	return hasExtremes(fitted, values) || hasQuantiles(fitted, values, trained), err
 }
 
-// comparedColumns returns those of a model's input columns whose values can give evidence of its training rows.
+// comparedColumns returns the model's input columns whose values can reveal its training rows.
 func comparedColumns(o *CSV, fitted []shard.Column) []shard.Column {
 	fitted = slices.DeleteFunc(slices.Clone(fitted), func(c shard.Column) bool {
 		coarse := c.Quantiles != nil && len(slices.Compact(slices.Clone(c.Quantiles))) < minQuantiles
