@@ -73,6 +73,9 @@ type Unseen struct {
 	// Columns lists the hashed columns of a table. If the table was split by group, the group is hashed instead. For
 	// conversations, it holds "answers" if those were hashed as well as the prompts.
 	Columns []string `json:"columns,omitempty"`
+	// Digests holds checksums of a few groups of a table's rows, with one entry for each of several subsets of the columns.
+	// They show whether rows have changed, which the bound then no longer covers. Only a model has them.
+	Digests [][]byte `json:"digests,omitempty"`
 	// EveryClass gives the validation set a record of each class for which one can be spared. Only a job sets it.
 	EveryClass bool `json:"every_class,omitempty"`
 }

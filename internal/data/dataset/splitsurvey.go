@@ -107,6 +107,13 @@ func (s *Spec) RowID() string {
 	return ""
 }
 
+// MayDigestRows reports whether data.row_digests applies. A group keeps its split whatever its rows contain, and images
+// would have to be read once more.
+func (s *Spec) MayDigestRows() bool {
+	o, _, ok := s.wholeTable()
+	return ok && s.DrawsByContent() && s.Group() == "" && !s.Refit && !tables.HasImages(o)
+}
+
 // HashesLike reports whether s and old recognize a row by the same id, or by inputs that are rounded in the same way.
 func (s *Spec) HashesLike(old *Spec) bool {
 	rounds := func(s *Spec) bool {
@@ -191,13 +198,18 @@ func (t Trained) OccursIn(ctx context.Context, spec Spec, root string) bool {
 }
 
 // IsHeldOutBy reports whether there is evidence that spec, which draws by content, holds out some of the model's training
-// rows. It needs the same kind of columns as OccursIn.
+// rows. The evidence comes from the model's digests of its rows, or from the same kind of columns as in OccursIn.
 func (t Trained) IsHeldOutBy(ctx context.Context, spec Spec, root string) bool {
 	o, _, ok := spec.wholeTable()
 	if !ok {
 		return false
 	}
 	train, _, _ := spec.splits()
+	if u := t.Fit.Unseen; u != nil && u.Digests != nil && train.Holdout != nil {
+		if changed, _ := tables.HasChangedRows(ctx, o, spec.env(root), train, u.Digests); changed {
+			return true
+		}
+	}
 	found, err := tables.HoldsOutTrainedRows(ctx, o, spec.env(root), train, t.Fit.Columns)
 	return found && err == nil
 }

@@ -75,34 +75,79 @@ func TestChangedRowsKeepTheirSplitsByID(t *testing.T) {
 	}
 }
 
-func TestChangedRowsWithoutIDGetNoTestScore(t *testing.T) {
+func TestIDsMayCountFromOne(t *testing.T) {
+	serial := func(customer, _ int) string { return fmt.Sprint(customer + 1) }
 	root := t.TempDir()
-	first, err := resolveTable(t, root, automaticTable, exportHeader, monthlyExport(0, 0, 400, rowNumber))
+	first, err := resolveTable(t, root, automaticTable, exportHeader, monthlyExport(0, 0, 400, serial))
 	noError(t, err)
 	trainTo(t, first, 1, "first.safetensors")
 	trained := valuesBySplit(t, first, "a")[shard.Train]
 
-	changed, err := resolveTable(t, root, continuedTable, exportHeader, monthlyExport(1, 50, 500, rowNumber))
-	noError(t, err)
-	wantStable(t, changed)
-	if !hasNoTestScore(changed) || changed.FairStart {
-		t.Error("the changed rows count as new")
-	}
-
-	// Row numbers do not count as an id, so rows that have only moved are still recognized by their inputs.
-	for _, rows := range [][]string{monthlyExport(0, 50, 500, rowNumber), monthlyExport(1, 400, 600, rowNumber)} {
+	for name, rows := range map[string][]string{
+		"changed values":            monthlyExport(1, 50, 500, serial),
+		"new rows, numbered afresh": monthlyExport(1, 400, 600, rowNumber),
+	} {
 		second, err := resolveTable(t, root, continuedTable, exportHeader, rows)
 		noError(t, err)
 		if second.Test == nil {
-			t.Fatal("a table without changed rows has no test set")
+			t.Fatalf("%s: there is no test set", name)
 		}
 		wantUntrained(t, second, trained)
+		if warned := warningsOf(second, "does not continue exactly"); warned != nil {
+			t.Errorf("%s: warnings about %v", name, warned)
+		}
 	}
 
-	declared, err := resolveTable(t, root, continuedTable, exportHeader, monthlyExport(1, 50, 500, rowNumber), "data.appended_at=0")
+	renumbered := monthlyExport(0, 50, 500, rowNumber)
+	second, err := resolveTable(t, root, continuedTable, exportHeader, renumbered)
+	noError(t, err)
+	wantStable(t, second)
+	if !hasNoTestScore(second) || second.FairStart {
+		t.Error("the renumbered rows count as new")
+	}
+
+	declared, err := resolveTable(t, root, continuedTable, exportHeader, renumbered, "data.appended_at=0")
 	noError(t, err)
 	if declared.Test == nil {
 		t.Error("the remedy does not bring the test set back")
+	}
+}
+
+// The columns of a survey have too few distinct values for their quantiles to reveal the old rows.
+func TestChangedRowsWithoutIDGetNoTestScore(t *testing.T) {
+	const header = "age,visits,q1,q2,q3,q4,q5,y"
+	// survey returns the people from up to but excluding to. The first two columns of every nth person have grown.
+	survey := func(from, to, nth int) []string {
+		return generate(to, func(i int, random *rand.Rand) string {
+			grown := 0
+			if nth > 0 && i%nth == 0 {
+				grown = 1
+			}
+			n := func() int { return random.IntN(7) }
+			return fmt.Sprintf("%d,%d,a%d,b%d,c%d,d%d,e%d,%t", 30+n()+grown, n()+grown, n(), n(), n(), n(), n(), n() > 2)
+		})[from:]
+	}
+	root := t.TempDir()
+	first, err := resolveTable(t, root, automaticTable, header, survey(0, 600, 0))
+	noError(t, err)
+	trainTo(t, first, 1, "first.safetensors")
+
+	for _, c := range []struct {
+		name   string
+		rows   []string
+		tested bool
+	}{
+		{"all rows have changed", survey(50, 800, 1), false},
+		{"a third of the rows have changed", survey(50, 800, 3), false},
+		{"a few rows were corrected", survey(50, 800, 200), true},
+		{"no row has changed", survey(50, 800, 0), true},
+		{"all rows are new", survey(600, 1200, 1), true},
+	} {
+		second, err := resolveTable(t, root, continuedTable, header, c.rows)
+		noError(t, err)
+		if c.tested && second.Test == nil || !c.tested && !hasNoTestScore(second) {
+			t.Errorf("%s: the job has a test set: %t, want %t", c.name, second.Test != nil, c.tested)
+		}
 	}
 }
 

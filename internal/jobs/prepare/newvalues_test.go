@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -44,6 +45,21 @@ func TestGroupsStayAnInputWhateverTheirName(t *testing.T) {
 		}
 		if group := j.Spec.Data.Group(); group != "" {
 			t.Errorf("%s: the job splits by %q", column, group)
+		}
+	}
+}
+
+func TestOwnLayersAcceptNewValuesOfAGroup(t *testing.T) {
+	const own = "name: job\ndata: {format: table, train: t.csv, target: y, columns: {who: category}, test: {fraction: 0.2}}\n" +
+		"model: [{dense: 1}]\nloss: mse\noptimizer: adam\nglobal_batch: 32\nepochs: 1\n"
+	for _, c := range []struct {
+		overrides []string
+		want      string
+	}{{nil, "zero"}, {[]string{"data.unknown=error"}, "error"}} {
+		j, err := resolveTable(t, t.TempDir(), own, "who,a,y", scoresOf(80, 6, "P%d"), c.overrides...)
+		noError(t, err)
+		if got := j.Spec.Data.Options.(*dataset.CSV).Unknown; got != c.want {
+			t.Errorf("with %v, data.unknown is %q, want %q", c.overrides, got, c.want)
 		}
 	}
 }

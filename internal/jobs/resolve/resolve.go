@@ -61,6 +61,7 @@ func stages() (completing, pinning, reading, splitting, training []stage) {
 		byContent,
 		{(*resolver).validation, defaults.Default, "early stopping and the plateau schedule must not decide by the test set"},
 		byContent, // The validation set may be the only one that is drawn at random.
+		{(*resolver).unknownValues, defaults.Default, "a new value of a column with groups does not stop a prediction"},
 		{(*resolver).separateRows, defaults.Default, "the held-out rows must be new to the model"},
 		{(*resolver).holdOutUnseen, defaults.StartModel, "the held-out records must be new to the model"},
 	}

@@ -124,7 +124,21 @@ func (r *resolver) separateRows(ctx context.Context) (*job.Spec, error) {
 		return nil, err
 	}
 
+	if d.Data.MayDigestRows() {
+		d.Set("data.row_digests", true)
+		d.Because("data.row_digests", "a job that continues the model can then notice old rows that have changed")
+	}
 	r.keepNumericInputs(d)
+	return d.Apply()
+}
+
+// unknownValues lets a model accept unknown categories if the groups of some column explain its target. Such a model is
+// measured on new values of that column, and will meet them when it predicts. An automatic job always accepts them.
+func (r *resolver) unknownValues(ctx context.Context) (*job.Spec, error) {
+	d := r.draft()
+	if d.MayRefineSplits() && !d.Has("data.unknown") && dataset.FindGroups(ctx, d.Data, r.root).Column != "" {
+		d.Set("data.unknown", "zero")
+	}
 	return d.Apply()
 }
 

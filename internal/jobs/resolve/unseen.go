@@ -85,7 +85,7 @@ func (r *resolver) holdOutUnseen(ctx context.Context) (*job.Spec, error) {
 		return d.Spec, nil
 	}
 	setUnseen(d, &shard.Unseen{Seed: bound.Seed, Columns: bound.Columns}, "as in the job that trained the start model")
-	dropTestSet(d, "their values have changed since, so they cannot be told from new rows")
+	dropTestSet(d, "their values or IDs have changed since, so they cannot be told from new rows")
 	return d.Apply()
 }
 
