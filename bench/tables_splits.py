@@ -54,10 +54,9 @@ def rules(folder: str, table: pd.DataFrame) -> dict[str, str]:
     return {name: found.group() for name, pattern in RULES.items() if (found := re.search(pattern, output))}
 
 
-def continuing(folder: str, table: pd.DataFrame, in_order: bool) -> dict[str, str]:
+def continuing(folder: str, table: pd.DataFrame) -> dict[str, str]:
     """Trains on 60% of the rows, and returns for each later table whether the continued job gets a test score."""
-    if not in_order:
-        table = table.sample(frac=1, random_state=0)
+    table = table.sample(frac=1, random_state=0)
     changeable = table.iloc[:, 1:-1]
     if "rownames" in table.select_dtypes("number"):  # Once shuffled, they would be an input that gives old rows away.
         table = table.drop(columns="rownames")
@@ -90,16 +89,15 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("measure", choices=["rules", "continuing"])
     parser.add_argument("--every", type=int, default=1, help="take only every nth table")
-    parser.add_argument("--in-order", action="store_true", help="divide the rows in the order of the table, instead of at random")
     args = parser.parse_args()
-    sizes = (100, 5000) if args.measure == "rules" else (300, 2000)
+    measure, sizes = (rules, (100, 5000)) if args.measure == "rules" else (continuing, (300, 2000))
 
     def in_new_folder(named: tuple[str, pd.DataFrame]) -> tuple[str, dict[str, str]]:
         with tempfile.TemporaryDirectory() as folder:
-            return named[0], rules(folder, named[1]) if args.measure == "rules" else continuing(folder, named[1], args.in_order)
+            return named[0], measure(folder, named[1])
 
     totals: collections.Counter[str] = collections.Counter()
-    with ThreadPoolExecutor(2) as pool:
+    with ThreadPoolExecutor(3) as pool:
         chosen = itertools.islice(tables(*sizes), 0, None, args.every)
         for name, found in pool.map(in_new_folder, chosen, buffersize=12):
             totals.update(["tables", *found])

@@ -39,7 +39,6 @@ func features() []feature {
 		{15, hasField("batch_norm_window")},
 		{15, hasField("calibrate_start")},
 		{15, hasField("data.row_id")},
-		{15, hasField("data.row_digests")},
 		{15, hasField("data.rounded_copies")},
 		{15, hasField("data.unseen.every_class")},
 	}

@@ -24,7 +24,6 @@ func TestNewFieldsRaiseTheFeatureLevelAndNotTheEdition(t *testing.T) {
 		{table + "test: {fraction: 0.2}}\nbatch_norm_window: 0.05", 9, 15},
 		{table + "test: {fraction: 0.2}}\ncalibrate_start: false", 9, 15},
 		{table + "test: {fraction: 0.2}, row_id: key}", 9, 15},
-		{table + "test: {fraction: 0.2}, row_digests: true}", 9, 15},
 		{table + "test: {fraction: 0.2}, rounded_copies: true}", 9, 15},
 		{table + "test: {fraction: 0.2}, unseen: {below: 0.2, every_class: true}}", 9, 15},
 		{table + "validation: {fraction: 0.2, copies: together}}", 9, 14},

@@ -73,11 +73,17 @@ type Unseen struct {
 	// Columns lists the hashed columns of a table. If the table was split by group, the group is hashed instead. For
 	// conversations, it holds "answers" if those were hashed as well as the prompts.
 	Columns []string `json:"columns,omitempty"`
-	// Digests holds checksums of a few groups of a table's rows, with one entry for each of several subsets of the columns.
-	// They show whether rows have changed, which the bound then no longer covers. Only a model has them.
-	Digests [][]byte `json:"digests,omitempty"`
+	// Numbered is set if the rows of a table were hashed by ids that run 1, 2, 3, …. Only a model has it.
+	Numbered *Numbered `json:"numbered,omitempty"`
 	// EveryClass gives the validation set a record of each class for which one can be spared. Only a job sets it.
 	EveryClass bool `json:"every_class,omitempty"`
+}
+
+// Numbered holds a checksum of each column over all rows of a table, from which a later job can tell whether the rows
+// still have their numbers.
+type Numbered struct {
+	Rows      int64             `json:"rows"`
+	Checksums map[string]uint32 `json:"checksums"`
 }
 
 // HoldsRecords reports whether f contains records of the training data, which then also end up in the model file. That

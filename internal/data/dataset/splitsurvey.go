@@ -107,13 +107,6 @@ func (s *Spec) RowID() string {
 	return ""
 }
 
-// MayDigestRows reports whether data.row_digests applies. A group keeps its split whatever its rows contain, and images
-// would have to be read once more.
-func (s *Spec) MayDigestRows() bool {
-	o, _, ok := s.wholeTable()
-	return ok && s.DrawsByContent() && s.Group() == "" && !s.Refit && !tables.HasImages(o)
-}
-
 // HashesLike reports whether s and old recognize a row by the same id, or by inputs that are rounded in the same way.
 func (s *Spec) HashesLike(old *Spec) bool {
 	rounds := func(s *Spec) bool {
@@ -197,19 +190,25 @@ func (t Trained) OccursIn(ctx context.Context, spec Spec, root string) bool {
 	return found && err == nil
 }
 
+// IsRenumberedIn reports whether the training table of spec has given the ids of the model's rows to other rows. The
+// table must have the column that the model's job names in data.row_id.
+func (t Trained) IsRenumberedIn(ctx context.Context, spec Spec, root string) bool {
+	o, whole, ok := spec.wholeTable()
+	if !ok || t.Fit.Unseen == nil {
+		return false
+	}
+	found, err := tables.IsRenumbered(ctx, o, spec.env(root), whole, t.Data.RowID(), t.Fit.Unseen.Numbered)
+	return found && err == nil
+}
+
 // IsHeldOutBy reports whether there is evidence that spec, which draws by content, holds out some of the model's training
-// rows. The evidence comes from the model's digests of its rows, or from the same kind of columns as in OccursIn.
+// rows. It needs the same kind of columns as OccursIn.
 func (t Trained) IsHeldOutBy(ctx context.Context, spec Spec, root string) bool {
 	o, _, ok := spec.wholeTable()
 	if !ok {
 		return false
 	}
 	train, _, _ := spec.splits()
-	if u := t.Fit.Unseen; u != nil && u.Digests != nil && train.Holdout != nil {
-		if changed, _ := tables.HasChangedRows(ctx, o, spec.env(root), train, u.Digests); changed {
-			return true
-		}
-	}
 	found, err := tables.HoldsOutTrainedRows(ctx, o, spec.env(root), train, t.Fit.Columns)
 	return found && err == nil
 }

@@ -27,6 +27,8 @@ func customerKey(customer, _ int) string { return fmt.Sprintf("C%08x", uint32(cu
 
 func rowNumber(_, row int) string { return fmt.Sprint(row + 1) }
 
+func frameIndex(_, row int) string { return fmt.Sprint(row) }
+
 func hasNoTestScore(j *prepare.Job) bool {
 	explained := slices.ContainsFunc(defaults.Of(j.Spec).Notes, func(note string) bool { return strings.Contains(note, "no test score") })
 	return j.Test == nil && explained
@@ -75,7 +77,7 @@ func TestChangedRowsKeepTheirSplitsByID(t *testing.T) {
 	}
 }
 
-func TestIDsMayCountFromOne(t *testing.T) {
+func TestSerialNumbersAreToldFromRowNumbers(t *testing.T) {
 	serial := func(customer, _ int) string { return fmt.Sprint(customer + 1) }
 	root := t.TempDir()
 	first, err := resolveTable(t, root, automaticTable, exportHeader, monthlyExport(0, 0, 400, serial))
@@ -84,13 +86,13 @@ func TestIDsMayCountFromOne(t *testing.T) {
 	trained := valuesBySplit(t, first, "a")[shard.Train]
 
 	for name, rows := range map[string][]string{
-		"changed values":            monthlyExport(1, 50, 500, serial),
-		"new rows, numbered afresh": monthlyExport(1, 400, 600, rowNumber),
+		"some customers have left": monthlyExport(1, 50, 500, serial),
+		"all customers are there":  monthlyExport(1, 0, 500, serial),
 	} {
 		second, err := resolveTable(t, root, continuedTable, exportHeader, rows)
 		noError(t, err)
-		if second.Test == nil {
-			t.Fatalf("%s: there is no test set", name)
+		if !second.Isolated(shard.Test) {
+			t.Fatalf("%s: the job has no test set that counts as unseen", name)
 		}
 		wantUntrained(t, second, trained)
 		if warned := warningsOf(second, "does not continue exactly"); warned != nil {
@@ -98,56 +100,51 @@ func TestIDsMayCountFromOne(t *testing.T) {
 		}
 	}
 
-	renumbered := monthlyExport(0, 50, 500, rowNumber)
-	second, err := resolveTable(t, root, continuedTable, exportHeader, renumbered)
+	renumbered, err := resolveTable(t, root, continuedTable, exportHeader, monthlyExport(0, 50, 500, rowNumber))
 	noError(t, err)
-	wantStable(t, second)
-	if !hasNoTestScore(second) || second.FairStart {
+	wantStable(t, renumbered)
+	if !hasNoTestScore(renumbered) {
 		t.Error("the renumbered rows count as new")
 	}
+	if id := renumbered.Spec.Data.RowID(); id != "" {
+		t.Errorf("the job still identifies its rows by %q", id)
+	}
 
-	declared, err := resolveTable(t, root, continuedTable, exportHeader, renumbered, "data.appended_at=0")
+	onlyNew, err := resolveTable(t, root, continuedTable, exportHeader, monthlyExport(1, 400, 600, rowNumber))
 	noError(t, err)
-	if declared.Test == nil {
-		t.Error("the remedy does not bring the test set back")
+	if onlyNew.Test == nil {
+		t.Error("a table of new rows has no test set")
 	}
 }
 
-// The columns of a survey have too few distinct values for their quantiles to reveal the old rows.
 func TestChangedRowsWithoutIDGetNoTestScore(t *testing.T) {
-	const header = "age,visits,q1,q2,q3,q4,q5,y"
-	// survey returns the people from up to but excluding to. The first two columns of every nth person have grown.
-	survey := func(from, to, nth int) []string {
-		return generate(to, func(i int, random *rand.Rand) string {
-			grown := 0
-			if nth > 0 && i%nth == 0 {
-				grown = 1
-			}
-			n := func() int { return random.IntN(7) }
-			return fmt.Sprintf("%d,%d,a%d,b%d,c%d,d%d,e%d,%t", 30+n()+grown, n()+grown, n(), n(), n(), n(), n(), n() > 2)
-		})[from:]
-	}
 	root := t.TempDir()
-	first, err := resolveTable(t, root, automaticTable, header, survey(0, 600, 0))
+	first, err := resolveTable(t, root, automaticTable, exportHeader, monthlyExport(0, 0, 400, frameIndex))
 	noError(t, err)
 	trainTo(t, first, 1, "first.safetensors")
+	trained := valuesBySplit(t, first, "a")[shard.Train]
 
-	for _, c := range []struct {
-		name   string
-		rows   []string
-		tested bool
-	}{
-		{"all rows have changed", survey(50, 800, 1), false},
-		{"a third of the rows have changed", survey(50, 800, 3), false},
-		{"a few rows were corrected", survey(50, 800, 200), true},
-		{"no row has changed", survey(50, 800, 0), true},
-		{"all rows are new", survey(600, 1200, 1), true},
-	} {
-		second, err := resolveTable(t, root, continuedTable, header, c.rows)
+	changed, err := resolveTable(t, root, continuedTable, exportHeader, monthlyExport(1, 50, 500, frameIndex))
+	noError(t, err)
+	wantStable(t, changed)
+	if !hasNoTestScore(changed) || changed.FairStart {
+		t.Error("the changed rows count as new")
+	}
+
+	// An index does not count as an id, so rows that have only moved are still recognized by their inputs.
+	for _, rows := range [][]string{monthlyExport(0, 50, 500, frameIndex), monthlyExport(1, 400, 600, frameIndex)} {
+		second, err := resolveTable(t, root, continuedTable, exportHeader, rows)
 		noError(t, err)
-		if c.tested && second.Test == nil || !c.tested && !hasNoTestScore(second) {
-			t.Errorf("%s: the job has a test set: %t, want %t", c.name, second.Test != nil, c.tested)
+		if second.Test == nil {
+			t.Fatal("a table without changed rows has no test set")
 		}
+		wantUntrained(t, second, trained)
+	}
+
+	declared, err := resolveTable(t, root, continuedTable, exportHeader, monthlyExport(1, 50, 500, frameIndex), "data.appended_at=0")
+	noError(t, err)
+	if declared.Test == nil {
+		t.Error("the remedy does not bring the test set back")
 	}
 }
 

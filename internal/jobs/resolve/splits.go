@@ -61,7 +61,13 @@ func (r *resolver) inheritRowIdentity(ctx context.Context) (*job.Spec, error) {
 	if old.Value("data.rounded_copies") == true {
 		d.Set("data.rounded_copies", true)
 	}
-	if id := old.Data.RowID(); id != "" && dataset.FindRowID(ctx, d.Data, r.root, id) == id {
+	id := old.Data.RowID()
+	switch {
+	case id == "" || dataset.FindRowID(ctx, d.Data, r.root, id) != id:
+	case trainedOn(r.start).IsRenumberedIn(ctx, d.Data, r.root):
+		d.Set("data.row_id", "")
+		d.Because("data.row_id", "%q numbers the rows of each table afresh, so it does not identify them", id)
+	default:
 		d.Set("data.row_id", id)
 	}
 	return d.Apply()
@@ -124,10 +130,6 @@ func (r *resolver) separateRows(ctx context.Context) (*job.Spec, error) {
 		return nil, err
 	}
 
-	if d.Data.MayDigestRows() {
-		d.Set("data.row_digests", true)
-		d.Because("data.row_digests", "a job that continues the model can then notice old rows that have changed")
-	}
 	r.keepNumericInputs(d)
 	return d.Apply()
 }
@@ -136,7 +138,13 @@ func (r *resolver) separateRows(ctx context.Context) (*job.Spec, error) {
 // measured on new values of that column, and will meet them when it predicts. An automatic job always accepts them.
 func (r *resolver) unknownValues(ctx context.Context) (*job.Spec, error) {
 	d := r.draft()
-	if d.MayRefineSplits() && !d.Has("data.unknown") && dataset.FindGroups(ctx, d.Data, r.root).Column != "" {
+	if !d.MayRefineSplits() || d.Has("data.unknown") {
+		return r.spec, nil
+	}
+
+	// A numeric column has no unknown values.
+	kind := d.Data.Options.(*dataset.CSV).Columns[dataset.FindGroups(ctx, d.Data, r.root).Column]
+	if kind == profile.Category || kind == draft.TypeID {
 		d.Set("data.unknown", "zero")
 	}
 	return d.Apply()

@@ -49,11 +49,11 @@ type Holdout struct {
 	Group, Time      string // the column to split by, if any
 	Column, Copies   string // the values of Files.Column and Files.Copies, from whichever split sets them
 	// ByContent selects ContentSplitter, and Unseen holds the job field of that name. The format sets Hashed to the
-	// columns that it hashes, and Digests to the value of shard.Unseen.Digests.
+	// columns that it hashes, and Numbered to the value of shard.Unseen.Numbered.
 	ByContent bool
 	Unseen    shard.Unseen
 	Hashed    []string
-	Digests   [][]byte
+	Numbered  *shard.Numbered
 
 	// Left describes the records that training leaves unseen. It is set by Split.Assigned, if ByContent is true.
 	Left  *shard.Unseen
@@ -116,7 +116,7 @@ func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split,
 		h.roles, h.sizes = roles, sizes
 		if c := plan.Content; c != nil {
 			below, gaps := c.Bound()
-			h.Left = &shard.Unseen{Below: below, Gaps: gaps, Seed: c.Seed, Columns: h.Hashed, Digests: h.Digests}
+			h.Left = &shard.Unseen{Below: below, Gaps: gaps, Seed: c.Seed, Columns: h.Hashed, Numbered: h.Numbered}
 		}
 	}
 	s.Part.Roles, s.Part.Group = h.roles, ""

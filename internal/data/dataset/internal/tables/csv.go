@@ -129,8 +129,6 @@ type CSV struct {
 	AppendedAt []int
 	// RowID is the column that identifies a row. If it is set, a split by content hashes it instead of the inputs.
 	RowID string
-	// RowDigests makes a split by content record shard.Unseen.Digests.
-	RowDigests bool
 	// RoundedCopies makes rows count as copies even if their numbers differ by rounding noise.
 	RoundedCopies bool
 	// Rules is the version of the parsing rules, which lets a model keep reading tables the way it did when it was
@@ -192,7 +190,6 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 		Totals:           a.Text("totals"),
 		AppendedAt:       a.Ints("appended_at"),
 		RowID:            a.Text("row_id"),
-		RowDigests:       a.Bool("row_digests"),
 		RoundedCopies:    a.Bool("rounded_copies"),
 		Rules:            a.Int("rules"),
 	}

@@ -12,15 +12,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
 )
 
-// HasImages reports whether a table has a column of images.
-func HasImages(o *CSV) bool { return len(imageColumns(o)) > 0 }
+// minID is the smallest number that counts as an id. A column that starts at 0 is usually the index of a data frame. The
+// next export would give the same numbers to other rows, whereas the inputs would still identify them.
+const minID = 1
 
 // FindRowID returns the column by which the rows of a table can be recognized after their inputs have changed, or "" if
 // there is none. That is o.RowID if the table has this column. Otherwise it is the first column that the model ignores,
-// and that has a distinct word or integer in every row. If a later export numbers its rows afresh, HasChangedRows notices that.
+// and that has a distinct word or integer in every row.
 func FindRowID(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (string, error) {
 	// Copies of an image are recognized only by the hash of the inputs, which covers the bytes of the file.
-	if HasImages(o) {
+	if len(imageColumns(o)) > 0 {
 		return "", nil
 	}
 
@@ -30,12 +31,14 @@ func FindRowID(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (stri
 		seen stats.Sketch
 	}
 	var candidates []*candidate
+	var smallest float64
 	err := csvSource{WithDefaults(o), e, whole}.eachCounted(ctx, func(rows *tablefile.Rows) error {
 		if candidates == nil && o.RowID != "" && slices.Contains(rows.Names, o.RowID) {
 			candidates = []*candidate{{name: o.RowID}}
 			return io.EOF
 		}
 		if candidates == nil {
+			smallest = float64(minID + rows.Number) // The rows before this one have no target.
 			for at, name := range rows.Names {
 				if name != "" && ColumnType(o, name) == core.ColIgnore {
 					candidates = append(candidates, &candidate{at: at, name: name})
@@ -46,7 +49,7 @@ func FindRowID(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (stri
 		candidates = slices.DeleteFunc(candidates, func(c *candidate) bool {
 			// Measurements, texts and times of day are often distinct too, but the next export may update them.
 			field, number := rows.Field(c.at), cellOf(rows, c.at, core.ColNumber).Number
-			if !math.IsNaN(number) && number != math.Trunc(number) || strings.ContainsAny(field, " :") {
+			if !math.IsNaN(number) && (number < smallest || number != math.Trunc(number)) || strings.ContainsAny(field, " :") {
 				return true
 			}
 			id := stats.Fingerprint(field)

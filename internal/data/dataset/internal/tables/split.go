@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 
@@ -43,9 +44,6 @@ func withSplitFields(fields []nn.Field) []nn.Field {
 		nn.Field{Name: "row_id", Type: nn.TypeText,
 			Summary: "the column that identifies each row. `splitter: 3` hashes it instead of the inputs, so that a row stays in its split when its values " +
 				"change. lockstep sets it if the model ignores a column of unique IDs. With `\"\"`, the inputs are hashed"},
-		nn.Field{Name: "row_digests", Type: nn.TypeBoolean,
-			Summary: "stores checksums of a few groups of rows in the model, by which a job that continues the model notices old rows whose " +
-				"values or IDs have changed. lockstep sets it with `splitter: 3`"},
 		nn.Field{Name: "rounded_copies", Type: nn.TypeBoolean,
 			Summary: "compares numbers with the precision of float32 when the table is split, so that rows which differ only by rounding noise " +
 				"count as copies. lockstep sets it if the table has such rows"})
@@ -100,22 +98,18 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 	marks, borders := marker{Holdout: h}, s.opts.AppendedAt
 	var at []int
 	var hasher *rowHasher
-	var sampler *rowSampler
+	var numbers *numbering
 	err = s.eachCounted(ctx, func(rows *tablefile.Rows) (err error) {
 		if hasher == nil && plan.Content != nil {
 			if hasher, err = s.newRowHasher(ctx, h, plan, rows); err != nil {
 				return err
 			}
-			if s.opts.RowDigests {
-				sampler = newRowSampler(s.opts, hasher, rows)
+			if s.opts.RowID != "" && h.Group == "" {
+				numbers = newNumbering(s.opts, hasher.group[0].at, rows)
 			}
 		}
-		var hash uint64
-		if hasher != nil {
-			hash = hasher.hash(rows)
-		}
-		if sampler != nil {
-			sampler.see(rows, hash)
+		if numbers != nil {
+			numbers.see(rows, math.MaxInt64)
 		}
 		if at == nil && column != "" {
 			if at, err = rows.FindFor(field, []string{column}); err != nil {
@@ -136,7 +130,7 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 
 		plan.Expect(rows.Expected())
 		if hasher != nil {
-			plan.Content.SetHash(rows.Number, hash)
+			plan.Content.SetHash(rows.Number, hasher.hash(rows))
 		}
 		switch key {
 		case partition.ByNothing:
@@ -150,9 +144,7 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 		}
 		return nil
 	})
-	if sampler != nil {
-		h.Digests = sampler.digests()
-	}
+	h.Numbered = numbers.result()
 	return err
 }
 

@@ -305,7 +305,6 @@ freeze weighted-labels 'data: {train: flats.xlsx, target: extras, weight: rent}'
 
 # Release 0.13: how the rows of a table are recognized, and a validation set with every class.
 short split-row-id "data: {$flats, train: flats.csv, target: sold, missing: mean, $held, row_id: rent}" "$mlp" 'loss: cross_entropy' 'optimizer: adam'
-short split-digests "data: {$flats, train: flats.csv, target: sold, missing: mean, $held, splitter: 3, row_digests: true}" "$mlp" 'loss: cross_entropy' 'optimizer: adam'
 short split-rounded "data: {$flats, train: flats.csv, target: rent, missing: mean, $held, rounded_copies: true}" "$mlp" 'loss: mse' 'optimizer: adam'
 short split-every-class "data: {$flats, train: flats.csv, target: city, missing: mean, $held, validation: {fraction: 0.01}, unseen: {below: 0.6, every_class: true}}" \
 	"$mlp" 'loss: cross_entropy' 'optimizer: adam'
