@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
@@ -60,12 +59,12 @@ func (j *Job) SplitNote() string {
 	if at := j.Spec.Data.AppendedAt(); len(at) > 0 && at[len(at)-1] > 0 {
 		rules = append(rules, fmt.Sprintf("the first %d rows stay in the splits that they had before more were appended", at[len(at)-1]))
 	}
-	if below := j.Spec.Data.Unseen.Below; below > 0 && below < 1 {
-		by := "content"
-		if id := j.Spec.Data.RowID(); id != "" {
-			by = strconv.Quote(id)
+	if below := j.Spec.Data.Unseen.Below; below > 0 && below < 1 && (j.Isolated(shard.Test) || j.Isolated(shard.Validation)) {
+		rule := "no record that the start model was trained on is held out, unless its inputs have changed since"
+		if id := cmp.Or(j.Spec.Data.RowID(), j.Spec.Data.Group()); id != "" {
+			rule = fmt.Sprintf("no record with a %q that the start model was trained on is held out", id)
 		}
-		rules = append(rules, fmt.Sprintf("only records that the start model was not trained on, going by their %s, are held out", by))
+		rules = append(rules, rule)
 	}
 
 	_, isTable := j.Spec.Data.Options.(*dataset.CSV)
