@@ -105,7 +105,7 @@ class Step(nn.Module):
 
     @cached_property
     def metrics(self) -> Metrics:
-        return Metrics(_source(getattr(self, "function", None) or self.loss, *list(self.modules())[1:]))
+        return Metrics(source_of(getattr(self, "function", None) or self.loss, *list(self.modules())[1:]))
 
     @contextlib.contextmanager
     def recording(self) -> Iterator[list[Variable]]:
@@ -158,7 +158,7 @@ class Step(nn.Module):
         return self.loss(output, batch[-1])
 
 
-def _source(function: Any, *modules: nn.Module) -> Source:
+def source_of(function: Any, *modules: nn.Module) -> Source:
     """Return the user's code behind a step or a loss, and behind some modules."""
     helpers = functions_of(function, [x for m in modules for x in (*m.parameters(False), *m.buffers(False))])
     methods = [x for kind in {type(m) for m in modules} for base in kind.__mro__ for x in vars(base).values()]

@@ -12,26 +12,27 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from types import CodeType
 
-from lockstep.torch._capture._lines import Call
+from lockstep.torch._capture._lines import INSTALLED, Call
 
 _Function = ast.FunctionDef | ast.Lambda
 
 _LOGGING = re.compile(r"p?print|log|log_dict|log_metrics?|debug|info|warn|warning|error|add_scalars?|set_postfix|set_description")
 _REPORTING = re.compile(rf"{_LOGGING.pattern}|append|extend|write|save|exit|breakpoint|set_trace")
 _IN_PLACE = re.compile(r"\.(\w*[^_]_|append|extend)")  # methods that change a tensor or a list
+_MAX_CALLERS = 4  # of a helper that is followed
 _COMPREHENSIONS = {"<listcomp>", "<setcomp>", "<dictcomp>", "<genexpr>"}  # they belong to the statement of their caller
 
 
 class Source:
     """The functions that a step may call: entry, unless that is None, and those of some files.
 
-    attributes are those that PyTorch's own code reads, which is not searched.
+    attributes are those that PyTorch's own code reads, which is not searched. running names further functions that are called.
     """
 
-    def __init__(self, files: Iterable[str], entry: CodeType | None, attributes: Iterable[str]) -> None:
+    def __init__(self, files: Iterable[str], entry: CodeType | None, attributes: Iterable[str], running: Iterable[str] = ()) -> None:
         self._attributes = {f".{name}" for name in attributes}
         self._files, self._entry = set(files), entry
-        self._running = {"forward", "__call__"}  # the names of functions that are known to run
+        self._running = {"forward", "__call__", *running}  # the names of functions that are known to run
         self._parsed: dict[str, list[_Function]] = {}
 
     def read(self) -> None:
@@ -43,6 +44,7 @@ class Source:
         """Follow a value that arises in the first of some calls. Each of the others has called the one before it.
 
         With trusts_calls, a call whose result is not used counts as logging, unless its name shows that it works in place.
+        If the script defines the called function, its body is followed too.
         """
         tainted, shared = True, set[str]()
         for code, line in stack:
@@ -51,7 +53,7 @@ class Source:
             if (function := self.definition(code)) is None:
                 return True
 
-            flow = _Flow(function, shared, line, tainted, code is self._entry, trusts_calls)
+            flow = _Flow(function, shared, line, tainted, code is self._entry, self._helpers if trusts_calls else None)
             tainted, shared = flow.returned, flow.shared
             self._files.add(code.co_filename)
             self._running.update(() if code is self._entry else [code.co_name])
@@ -65,9 +67,20 @@ class Source:
             return True
 
         entry = self.definition(self._entry) if self._entry else None
-        flows = [_Flow(function, names, 0, False, function is entry, trusts_calls) for function in self._called(entry)]
-        more = names.union(*(flow.shared for flow in flows))
-        return any(flow.returned for flow in flows) or (more != names and self.names_reach_loss(more, trusts_calls=trusts_calls))
+        helpers = self._helpers if trusts_calls else None
+        called, more = self._called(entry), set(names)
+        for function in called:
+            flow = _Flow(function, names, 0, False, function is entry, helpers)
+            more |= flow.shared
+            if not flow.returned:
+                continue
+            if not trusts_calls or function is entry or flow.changes_arguments or not _has_caller(function, called):
+                return True
+
+            # As with the average of a meter, the callers decide what becomes of the result. A method may also be a property.
+            name = _name_in_calls(function)
+            more |= {name, f"{name}()"}
+        return more != names and self.names_reach_loss(more, trusts_calls=trusts_calls)
 
     def _called(self, entry: _Function | None) -> list[_Function]:
         """Return entry, the functions that are known to run, and those that any of them names."""
@@ -77,6 +90,15 @@ class Source:
             called += new
             named |= {_name(node).lstrip(".") for function in new for node in ast.walk(function)}
         return called
+
+    def _helpers(self, call: ast.Call) -> list[ast.FunctionDef]:
+        """Return the script's functions that a call may run. `model.train()` does not lead to a plain function named train."""
+        name = _name(call.func)
+        if _LOGGING.fullmatch(name.lstrip(".")):
+            return []
+
+        own = [x for file in self._files if not file.startswith(INSTALLED) for x in self._functions(file) if isinstance(x, ast.FunctionDef)]
+        return [x for x in own if name == _name_in_calls(x)]
 
     def _functions(self, file: str) -> list[_Function]:
         if file not in self._parsed:
@@ -97,12 +119,23 @@ class Source:
 class _Flow:
     """Follows the taint through one function, which runs at line. With seeded, that line has a tainted value.
 
-    The entry of a step may return metrics beside its loss.
+    The entry of a step may return metrics beside its loss. If there are helpers, calls are trusted, and those functions are followed.
+    The flow of a helper has callers. It is controlled if a tainted condition decides that it runs, and otherwise its arguments are tainted.
     """
 
-    def __init__(self, function: _Function, shared: set[str], line: int, seeded: bool, is_entry: bool, trusts_calls: bool) -> None:
+    def __init__(
+        self,
+        function: _Function,
+        shared: set[str],
+        line: int,
+        seeded: bool,
+        is_entry: bool,
+        helpers: Callable[[ast.Call], list[ast.FunctionDef]] | None,
+        callers: Sequence[_Function] = (),
+        is_controlled: bool = False,
+    ) -> None:
         self._line, self._seeded, self._is_entry = line, seeded, is_entry
-        self._trusts_calls = trusts_calls
+        self._helpers, self._trusts_calls, self._running = helpers, helpers is not None, [*callers, function]
         nodes = list(ast.walk(function))
         self._parameters = {node.arg for node in nodes if isinstance(node, ast.arg)}
         outer = {name for node in nodes if isinstance(node, ast.Global | ast.Nonlocal) for name in node.names}
@@ -110,13 +143,14 @@ class _Flow:
         local = (self._parameters | assigned) - outer
         self._aliases = [(_name(target), _name(node.value)) for node in nodes if isinstance(node, ast.Assign) for target in node.targets]
 
-        self._tainted = shared - local
+        self._tainted = (shared - local) | (self._parameters - {"self"} if callers else set())
+        self.changes_arguments = False
         self.returned = False
         """The caller gets a tainted value, or one of its arguments has changed."""
         if isinstance(function, ast.Lambda):
             self.returned = self._reads(function.body)
         else:
-            self._run(function.body, False)
+            self._run(function.body, is_controlled)
         closures = [node for node in nodes[1:] if isinstance(node, _Function) and node.lineno < line and not self._spans(node)]
         self.returned |= any(not self._tainted.isdisjoint(_free_variables(closure) & local) for closure in closures)
         self.shared = shared | (self._tainted - local)
@@ -127,16 +161,19 @@ class _Flow:
 
     def _reads(self, node: ast.expr | ast.stmt) -> bool:
         methods = {call.func for call in ast.walk(node) if isinstance(call, ast.Call) and isinstance(call.func, ast.Attribute)}
-        names = {_name(part) for part in ast.walk(node) if part not in methods}
+        names = {_name(part) for part in ast.walk(node) if part not in methods} | {f"{_name(method)}()" for method in methods}
         return (self._seeded and self._spans(node)) or not self._tainted.isdisjoint(names)
 
     def _run(self, statements: Iterable[ast.stmt], conditional: bool) -> None:
         for statement in statements:
-            self._statement(statement, conditional)
+            self._statement(statement, conditional or (self.returned and len(self._running) > 1))  # a helper may have returned early
 
     def _statement(self, node: ast.stmt, conditional: bool) -> None:
+        if isinstance(node, ast.Expr | ast.Assign | ast.AnnAssign | ast.AugAssign) and (conditional or self._reads(node)):
+            self._follow_helpers(node, conditional)
+
         match node:
-            case ast.Assert() | ast.Raise() | ast.Pass() | ast.Import() | ast.ImportFrom():
+            case ast.Assert() | ast.Raise() | ast.Pass() | ast.Import() | ast.ImportFrom() | ast.Global() | ast.Nonlocal():
                 pass
             case ast.Expr(value=ast.Call(func=function)) if self._trusts_calls and not _IN_PLACE.fullmatch(_name(function)):
                 pass
@@ -156,6 +193,18 @@ class _Flow:
                 self._write(node)
                 self.returned |= conditional and not (self._trusts_calls or _only_reports(node))
 
+    def _follow_helpers(self, node: ast.stmt, conditional: bool) -> None:
+        """Taint what the script's functions may write if a statement calls them under a tainted condition, or with a tainted value."""
+        if not self._helpers or len(self._running) > _MAX_CALLERS:
+            return
+
+        for call in (x for x in ast.walk(node) if isinstance(x, ast.Call)):
+            arguments = [*call.args, *(x.value for x in call.keywords)]
+            for helper in self._helpers(call) if conditional or any(map(self._reads, arguments)) else ():
+                if helper not in self._running:
+                    flow = _Flow(helper, set(), 0, False, False, self._helpers, self._running, conditional)
+                    self._tainted.update(flow.shared, filter(None, map(_name, arguments)) if flow.changes_arguments else ())
+
     def _decides(self, condition: ast.expr) -> bool:
         tainted = self._reads(condition)
         if tainted:
@@ -173,18 +222,19 @@ class _Flow:
 
     def _write(self, node: ast.stmt) -> None:
         """Taint what a simple statement assigns or may change in place."""
-        if not isinstance(node, ast.Assign | ast.AnnAssign | ast.AugAssign | ast.Expr):
+        if not isinstance(node, ast.Assign | ast.AnnAssign | ast.AugAssign | ast.Expr | ast.Delete):
             self.returned = True  # such as break
             return
 
-        changed = {_name(part) for part in ast.walk(node) if isinstance(part, ast.Subscript) and isinstance(part.ctx, ast.Store)}
+        changed = {_name(part) for part in ast.walk(node) if isinstance(part, ast.Subscript) and not isinstance(part.ctx, ast.Load)}
         if isinstance(node, ast.AugAssign):
             changed.add(_name(node.target))
         if isinstance(node, ast.Expr):
             changed.update(_changed_by(node.value))
         changed.update([original for alias, original in self._aliases if original and alias in changed])
 
-        self.returned |= "" in changed or not changed.isdisjoint(self._parameters)
+        self.changes_arguments |= not changed.isdisjoint(self._parameters)
+        self.returned |= "" in changed or self.changes_arguments
         self._tainted.update(changed - {""}, _targets(node))
 
 
@@ -202,6 +252,30 @@ def _name(node: ast.AST) -> str:
 
 def _targets(node: ast.AST) -> Iterator[str]:
     return filter(None, (_name(part) for part in ast.walk(node) if isinstance(getattr(part, "ctx", None), ast.Store)))
+
+
+def _name_in_calls(function: _Function) -> str:
+    """Return "name" for a plain function, and ".name" for a method."""
+    is_method = [arg.arg for arg in function.args.args[:1]] == ["self"]
+    return "." * is_method + getattr(function, "name", "<lambda>")
+
+
+def _has_caller(function: _Function, others: Iterable[_Function]) -> bool:
+    """Report whether some other functions call one by its name. Python and PyTorch call the special methods themselves."""
+    if not isinstance(function, ast.FunctionDef) or function.name == "forward" or function.name.startswith("__"):
+        return False
+    nodes = (node for other in others if getattr(other, "name", "") != function.name for node in ast.walk(other))
+    return _name_in_calls(function) in map(_name, nodes)
+
+
+def incremented(function: _Function) -> Iterator[str]:
+    """Yield the names that a function computes from their own values, as in `self.calls += 1` or `turn = (turn + 1) % 4`."""
+    for node in ast.walk(function):
+        match node:
+            case ast.AugAssign(target=target):
+                yield _name(target)
+            case ast.Assign(targets=[target], value=ast.BinOp() as value) if _name(target) in map(_name, ast.walk(value)):
+                yield _name(target)
 
 
 def _free_variables(function: _Function) -> set[str]:

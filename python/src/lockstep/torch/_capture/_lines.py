@@ -50,6 +50,12 @@ def stack() -> tuple[Call, ...]:
     return tuple((frame.f_code, number) for frame, number in running_frames())
 
 
+def own_stack() -> tuple[Call, ...]:
+    """Like stack, but without the calls in installed packages, unless the script itself is installed."""
+    calls = stack()
+    return tuple(call for call in calls if not call[0].co_filename.startswith(INSTALLED)) or calls
+
+
 def innermost(frames: Iterable[tuple[FrameType, int]]) -> Call | None:
     return next(((frame.f_code, number) for frame, number in frames), None)
 

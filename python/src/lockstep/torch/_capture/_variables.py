@@ -6,8 +6,8 @@ import operator
 import random
 import sys
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from functools import lru_cache, partial
 from types import CodeType, FunctionType, MethodType
 from typing import Any, NamedTuple
@@ -230,6 +230,8 @@ def _assign(x: Any, key: Any, value: Any) -> None:
         setattr(x, key, value)
         if value is ABSENT:
             delattr(x, key)
+    elif inspect.isfunction(x) and key in ("__defaults__", "__kwdefaults__"):
+        setattr(x, key, value)
     elif inspect.isfunction(x) and key in x.__code__.co_freevars:
         (x.__closure__ or ())[x.__code__.co_freevars.index(key)].cell_contents = None if value is ABSENT else value
     else:
@@ -238,6 +240,29 @@ def _assign(x: Any, key: Any, value: Any) -> None:
         items[key] = value
         if value is ABSENT:
             del items[key]
+
+
+@contextmanager
+def substituted(owners: Sequence[Any], pairs: Sequence[tuple[Any, Any]]) -> Iterator[None]:
+    """For a while, let the variables of some owners hold the second object of each pair in place of the first."""
+    _substitute(owners, {id(old): new for old, new in pairs})
+    try:
+        yield
+    finally:
+        _substitute(owners, {id(new): old for old, new in pairs})
+
+
+def _substitute(owners: Sequence[Any], substitutes: Mapping[int, Any]) -> None:
+    def mapped(x: Any) -> Any:
+        if type(x) is not tuple or len(x) > _MAX_LISTED:
+            return substitutes.get(id(x), x)
+        items = tuple(map(mapped, x))
+        return x if all(map(operator.is_, x, items, strict=True)) else items
+
+    for owner in owners if substitutes else ():
+        for key, value in contents(owner).items() if not issubclass(type(owner), Tensor | np.ndarray | partial) else ():
+            if (new := mapped(value)) is not value:
+                Variable("", "", owner, key, value, new).set(new)
 
 
 def functions_of(root: object, without: Iterable[object]) -> list[FunctionType]:

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from functools import partial
+from types import MethodWrapperType
 from typing import Any
 
 import numpy as np
@@ -18,10 +19,10 @@ from torch import Tensor, nn
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._export import Step, quiet
-from lockstep.torch._capture._lines import line_of, lines_that_change, quote
-from lockstep.torch._capture._variables import ELEMENTS, GENERATORS, LIGHTNING, Elements, Snapshot, Variable
+from lockstep.torch._capture._lines import Call, line_of, lines_that_change, quote
+from lockstep.torch._capture._variables import ELEMENTS, GENERATORS, LIGHTNING, Elements, Snapshot, Variable, same
 from lockstep.torch._capture._wrappers import replaced
-from lockstep.torch._compare import _isolation, _iterators
+from lockstep.torch._compare import _containers, _isolation, _iterators
 from lockstep.torch._compare._assignments import check_assignments
 from lockstep.torch._compare._counters import Coverage, Questions, accepting_numbers
 from lockstep.torch._compare._reference import restored
@@ -54,6 +55,7 @@ class Trials:
         self._patience = 0.0  # seconds, for a trial on one thread; 0 once one has failed
         self._obstacle = ""  # why one has failed
         self._counters: list[Variable] = []  # of the script, with their values before and after a call
+        self._containers: list[Variable] = []  # lists and arrays that serve as counters
         self._numbers: list[_iterators.Use] = []  # where each call takes a number from an iterator
         self._has_control = False  # a trial without any condition has had the job's trace
 
@@ -78,13 +80,13 @@ class Trials:
         advances = _advances(self._step, schedule, self._counters, done, per_step)
         batches = (schedule.steps - done) * per_step
         if self._numbers:
-            advances["an iterator"] = _iterators.Future(self._numbers, batches).after
-        if not advances or batches <= 0:
+            advances["an iterator"] = _iterators.Future(self._numbers, batches, self._objects).after
+        if not (advances or self._containers) or batches <= 0:
             return
 
         self._step.metrics.source.read()  # a trial can open no file
         coverage = Coverage(batches)
-        question = failure = suspect = ""
+        question = failure = suspect = reader = ""
         has_finished = False  # the step has run to its end in some trial
         for attempt in range(_MAX_TRIALS):
             if not len(untried := coverage.untried()):
@@ -95,7 +97,7 @@ class Trials:
                 return
 
             question, failure = outcome["question"], failure or outcome["failure"]
-            suspect = suspect or outcome["suspect"]
+            suspect, reader = suspect or outcome["suspect"], reader or outcome["reader"]
             has_finished |= not outcome["failure"]
             if outcome["difference"] is not None:
                 # Find the counter and the condition that are to blame. The condition shows only against all batches.
@@ -117,6 +119,8 @@ class Trials:
                 f"on it, because it has more than {_MAX_TRIALS} values. If you only log the value, pass int(value) or "
                 f"float(value) directly to the logger. Otherwise move that code to {in_callback()}{question}"
             )
+        if reader:
+            raise _suspicion("that counter is a list or an array, which it cannot try for every step", reader)
         if failure and suspect:  # they may be from different trials, because a failure hides the lines after it
             raise _suspicion(failure, suspect)
         if not has_finished:
@@ -142,13 +146,13 @@ class Trials:
 
     def _try_batch(self, advances: Mapping[str, Advance], batch: int, coverage: Coverage) -> dict[str, Any]:
         """Call the step with the counters of a batch, and cover all batches for which it runs the same code."""
-        reaches_loss = self._step.metrics.source.value_reaches_loss
-        questions = Questions(batch, coverage.untried(), reaches_loss)
+        questions, reads = Questions(batch, coverage.untried(), self._step.metrics.source), list[list[tuple[Call, ...]]]()
 
         def difference(counter: Any, recording: AbstractContextManager[None]) -> str | None:
             with ExitStack() as stack:
                 for advance in advances.values():
                     stack.enter_context(advance(counter))
+                reads.append(stack.enter_context(_containers.watching(self._containers if type(counter) is not int else (), self._objects)))
                 stack.enter_context(recording)
                 try:
                     return self.first.difference(self.trace())
@@ -177,8 +181,13 @@ class Trials:
         if unrecorded is not None and not failure:
             questions.narrow(False, unrecorded)
         coverage.add(questions.alike)
-        suspect = next((quote(calls[0]) for calls in questions.askers if reaches_loss(calls, trusts_calls=True)), "")
-        return {"difference": line, "question": questions.line, "failure": failure, "suspect": suspect}
+        lines = {"suspect": self._harmful_line(questions.askers), "reader": self._harmful_line([x for some in reads for x in some])}
+        return {"difference": line, "question": questions.line, "failure": failure} | lines
+
+    def _harmful_line(self, stacks: Sequence[Sequence[Call]]) -> str:
+        """Quote the first of some places whose value the source shows to reach the loss, or return ""."""
+        source = self._step.metrics.source
+        return next((quote(calls[0]) for calls in stacks if calls and source.value_reaches_loss(calls, trusts_calls=True)), "")
 
     def _tried(self, *conditions: AbstractContextManager[object], repeats: int = 0) -> str | None:
         """Return the difference under conditions that were made up. With repeats, look for a rare one, for two CPU seconds."""
@@ -242,9 +251,11 @@ class Trials:
                 self.first = Trace(step, self._batch, self._tensors)
             snapshot = step.snapshot()
             drawn = partial(_drawn, [x for x in snapshot.objects.values() if issubclass(type(x), GENERATORS)])
-            with _iterators.watching() as uses:
+            with _iterators.watching(list(snapshot.objects.values())) as uses:
                 state, second = drawn(), Trace(step, self._batch, self._tensors)
             changed = snapshot.changes()
+            self._containers = list(filter(_containers.is_counter, changed))
+            tensors_read = self._tensors_read(changed)
         for variable in records:
             variable.undo()
         self._objects = [*self._buffers.values(), *snapshot.objects.values()]
@@ -255,11 +266,10 @@ class Trials:
 
         line = self.first.difference(second)
         if read := [variable.name for variable in changed if isinstance(variable.new, int | float) and self._is_read(variable)]:
-            raise InvalidJob(
-                f"your training step changes {read[0]}, and the loss depends on it. Workers run no Python code, so the value "
-                f"would never change during the training. Remove the code that changes it{line or ''}"
-            )
-        self._check_iterators([use for use in uses if any(use.iterator is x.iterator for x in earlier)], snapshot)
+            raise _stale(read[0], line or "")
+        lasting = {id(x) for x in (*snapshot.objects.values(), *(use.iterator for use in earlier))}
+        lasting |= {id(x.__self__) for x in snapshot.objects.values() if type(x) is MethodWrapperType}
+        self._check_iterators([use for use in uses if id(use.iterator) in lasting], snapshot)
         if state != drawn():
             self._check_draws(drawn)
         if line is not None:
@@ -268,6 +278,8 @@ class Trials:
                 "the loss keeps state between calls, or it draws random numbers with a function other than torch.rand, randn, "
                 f"randint and bernoulli{line}"
             )
+        if tensors_read:
+            raise _stale(*tensors_read)
 
         names = sorted({variable.name for variable in changed if _is_figure(variable)})
         if names and samples_metrics():
@@ -285,21 +297,32 @@ class Trials:
             )
         return [variable for variable in changed if _is_figure(variable)]
 
+    def _tensors_read(self, changed: Sequence[Variable]) -> tuple[str, str] | None:
+        """Return the name of a tensor that a call has changed and that the next one computes its loss from, and the line."""
+
+        def line(variables: Sequence[Variable]) -> str | None:
+            marked = [x for x in map(_containers.container_of, variables) if isinstance(x, Tensor)]
+            return self.first.difference(Trace(self._step, self._batch, self._tensors, marked)) if marked else None
+
+        tensors = list(filter(_is_changed_tensor, changed))
+        if line(tensors) is None:
+            return None
+        return next(((x.name, found) for x in tensors if (found := line([x])) is not None), (tensors[0].name, ""))
+
     def _check_iterators(self, uses: list[_iterators.Use], snapshot: Snapshot) -> None:
         """Refuse an iterator that the source shows to reach the loss. The numbers of any other one get trials, like a counter.
 
         Trials alone would not do, because the first calls of fit have already used up the iterator's first items.
         """
-        reaches_loss = partial(self._step.metrics.source.value_reaches_loss, trusts_calls=True)
-        lines = [quote(use.calls[0]) for use in uses if use.calls and reaches_loss(use.calls)]
+        line = self._harmful_line([use.calls for use in uses])
 
-        # The step may also advance an iterator without next, or in a branch that the sample does not take.
+        # The step may also advance an iterator in a branch that the sample does not take.
         names = [f" ({variable.name})" for variable in _iterators.held(snapshot) if self._is_read(variable, trusts_calls=True)]
-        if lines or names:
+        if line or names:
             raise InvalidJob(
                 f"your training step advances an iterator{''.join(names[:1])}, and the loss depends on it. Workers run no Python "
                 f"code, so every step would get the same item. Take the next item in {in_callback()}, and store it in a variable "
-                f"that the step reads{''.join(lines[:1])}"
+                f"that the step reads{line}"
             )
         self._numbers = [use for use in uses if use.is_number]
 
@@ -345,6 +368,13 @@ class Trials:
                 )
 
 
+def _stale(name: str, line: str) -> InvalidJob:
+    return InvalidJob(
+        f"your training step changes {name}, and the loss depends on it. Workers run no Python code, so the value "
+        f"would never change during the training. Remove the code that changes it{line}"
+    )
+
+
 def _suspicion(obstacle: str, line: str) -> InvalidJob:
     return InvalidJob(
         "the loss seems to depend on a counter through the line below, and fit cannot rule that out, because "
@@ -368,6 +398,14 @@ def _is_figure(variable: Variable) -> bool:
     """Tell numbers and lists from the activations that a module keeps."""
     value = variable.new.values if isinstance(variable.new, Elements) else variable.new
     return isinstance(value, int | float) or getattr(value, "ndim", None) == 0 or (variable.key is ELEMENTS and isinstance(value, tuple))
+
+
+def _is_changed_tensor(variable: Variable) -> bool:
+    """Report whether a variable is a tensor with other values than before. A cache may be a new tensor with the same values."""
+    if variable.key is ELEMENTS:
+        return isinstance(variable.owner, Tensor)
+    is_tensor = isinstance(variable.old, Tensor) and isinstance(variable.new, Tensor)
+    return is_tensor and not same(Elements.of(variable.old), Elements.of(variable.new))
 
 
 def _advances(step: Step, schedule: Schedule, counters: Sequence[Variable], done: int, per_step: int) -> dict[str, Advance]:

@@ -8,19 +8,23 @@ covers them. A step that ignores its counters needs one trial, and a step that l
 A Number is not a subclass of int, because Python would then read its value without asking, as in `weights[step]`.
 """
 
+import ast
 import json
 import math
 import mmap
 import operator
-from collections.abc import Callable, Iterable, Iterator, Sequence
+import sys
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from itertools import repeat
+from itertools import islice, repeat
+from types import FrameType
 from typing import Any
 
 import numpy as np
 from torch.overrides import TorchFunctionMode
 
-from lockstep.torch._capture._lines import INSTALLED, Call, quote, stack
+from lockstep.torch._capture._flow import Source
+from lockstep.torch._capture._lines import Call, own_stack, quote
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._private import tree_map_only
 
@@ -43,10 +47,10 @@ class Coverage:
 
 
 class Questions:
-    """Records what one call of the step asks of its counters. reaches_loss judges the source of the line that asks."""
+    """Records what one call of the step asks of its counters. The source shows whether a line that asks only logs."""
 
-    def __init__(self, present: int, batches: Any, reaches_loss: Callable[[Sequence[Call]], bool]) -> None:
-        self._present, self._reaches_loss = present, reaches_loss
+    def __init__(self, present: int, batches: Any, source: Source) -> None:
+        self._present, self._source = present, source
         self._is_recording = False
         self.counter = Number(self, present, iter)
         """The number of the present batch."""
@@ -68,18 +72,39 @@ class Questions:
         if not self._is_recording:
             return number.present
 
-        calls = stack()
-        calls = tuple(call for call in calls if not call[0].co_filename.startswith(INSTALLED)) or calls
+        calls = own_stack()
         if calls and calls not in self.askers:
             self.askers.append(calls)
 
         is_truth = type(number.present) is bool
-        if is_truth or _are_few(number.values(self.alike.data)) or (not is_text and self._reaches_loss(calls)):
+        if is_truth or _are_few(number.values(self.alike.data)) or (not is_text and self._source.value_reaches_loss(calls)):
             agrees = map(operator.eq, number.values(self.alike.data), repeat(number.present))
             self.narrow(np.fromiter(agrees, bool), quote(next(iter(calls), None)))
         else:  # the value is only logged, but the source cannot show everything, so the first batch gets a trial of its own
             self.narrow(self.alike != 0, self.line)
         return number.present
+
+    def hash(self, number: Number, frame: FrameType) -> int:
+        """Return the hash of a Number. If a frame evaluates `number in {10, 20}`, the question is only whether the set has it."""
+        keys = self._searched(frame) if self._is_recording else None
+        if keys is None:
+            return hash(self.answer(number))
+
+        self.answer(number, keys.__contains__)
+        return hash(number.present)
+
+    def _searched(self, frame: FrameType) -> frozenset[Any] | None:
+        """Return the set or the keys of the dict in which a frame is looking for a value, if they are all numbers."""
+        function = self._source.definition(frame.f_code)
+        position = next(islice(frame.f_code.co_positions(), frame.f_lasti // 2, None))
+        for node in ast.walk(function) if function else ():
+            match node:
+                case ast.Compare(ops=[ast.In() | ast.NotIn()], comparators=[searched]) if _position_of(node) == position:
+                    # The frame has its operands on a stack that Python does not show. Only a forked process gets here.
+                    keys = eval(compile(ast.Expression(searched), frame.f_code.co_filename, "eval"), frame.f_globals | dict(frame.f_locals))
+                    is_plain = type(keys) in (set, frozenset, dict) and all(type(key) in (int, float) for key in keys)
+                    return frozenset(keys) if is_plain else None
+        return None
 
     def narrow(self, keep: Any, line: str) -> None:
         """Keep the present batch, and those for which a mask is true."""
@@ -116,7 +141,7 @@ class Number:
         return self.questions.answer(self, float)
 
     def __hash__(self) -> int:
-        return hash(_plain(self))
+        return self.questions.hash(self, sys._getframe(1))
 
     def __format__(self, spec: str) -> str:
         return format(self.questions.answer(self, is_text=True), spec)
@@ -184,6 +209,11 @@ def accepting_numbers() -> Iterator[None]:
 
 def _plain(x: Any) -> Any:
     return x.questions.answer(x) if type(x) is Number else x
+
+
+def _position_of(node: ast.expr) -> tuple[int | None, ...]:
+    """Return a position as co_positions has it."""
+    return node.lineno, node.end_lineno, node.col_offset, node.end_col_offset
 
 
 def _are_few(values: Iterable[Any]) -> bool:

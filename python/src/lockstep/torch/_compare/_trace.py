@@ -86,12 +86,15 @@ class _Recorder(TorchDispatchMode):
 
 
 class Trace:
-    """Calls the step once. No generator of PyTorch advances, but buffers may change."""
+    """Calls the step once. No generator of PyTorch advances, but buffers may change.
 
-    def __init__(self, step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor]) -> None:
+    marked are further tensors that become leaves. The trace then differs from an ordinary one if, and only if, the loss reads them.
+    """
+
+    def __init__(self, step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], marked: Sequence[Tensor] = ()) -> None:
         batch = [x.clone() for x in batch]
         weights = {name: x for name, x in tensors.items() if isinstance(x, nn.Parameter) or name.endswith(_STATISTICS)}
-        recorder = _Recorder(weights | {f"batch {i}": x for i, x in enumerate(batch)})
+        recorder = _Recorder({f"mark {i}": x for i, x in enumerate(marked)} | weights | {f"batch {i}": x for i, x in enumerate(batch)})
         with torch.random.fork_rng(devices=[]), torch.enable_grad():
             torch.default_generator.manual_seed(0)
             with recorder:
