@@ -514,3 +514,53 @@ def test_a_dataset_with_its_own_generator_draws_as_in_the_loop(kind: str, first:
     script, ours, theirs = Script(), OwnNoise(kind, first), OwnNoise(kind, first)
     script.fit(data=DataLoader(Subset(ours, range(len(X))), 16), epochs=2, on_epoch=lambda _: setattr(ours, "noise", 1))
     assert_follows_the_loop(script, theirs, lambda: setattr(theirs, "noise", 1))
+
+
+class CountingReads(TensorDataset):
+    """Its records change once it has been read a number of times."""
+
+    def __init__(self, after: int) -> None:
+        super().__init__(X, Y)
+        self.after, self.count = after, 0
+
+    def __getitem__(self, i: int) -> Any:
+        self.count += 1
+        return X[i] * (0.5 if self.count > self.after else 1), Y[i]
+
+
+def train_by_hand(records: Dataset, epochs: int, after_epoch: Callable[[], object] = bool) -> Script:
+    script = Script()
+    for _ in range(epochs):
+        for batch in DataLoader(records, 16):
+            script.optimizer.zero_grad()
+            script.loss(batch).backward()
+            script.optimizer.step()
+        after_epoch()
+    return script
+
+
+@pytest.mark.parametrize("after", [70, 900])  # the test reads of fit reach only the first
+def test_a_counter_in_the_dataset(after: int) -> None:
+    want, got = train_by_hand(CountingReads(after), 15), Script()
+    got.fit(data=DataLoader(Subset(CountingReads(after), range(64)), 16), epochs=15)
+    torch.testing.assert_close(got.module.weight, want.module.weight, atol=1e-5, rtol=0)
+
+
+@pytest.mark.parametrize("draw", [lambda: torch.randn(4), lambda: np.random.normal()])
+def test_noise_that_a_callback_turns_on_has_the_draws_of_the_loop(draw: Callable[[], Any]) -> None:
+    class Switched(TensorDataset):
+        epochs = 0
+
+        def __getitem__(self, i: int) -> Any:
+            return X[i] + (draw() if self.epochs >= 2 else 0), Y[i]
+
+    def advance(_: object = None) -> None:
+        records.epochs += 1
+
+    np.random.seed(0)
+    want = train_by_hand(records := Switched(X), 4, advance)
+
+    np.random.seed(0)
+    got, records = Script(), Switched(X)
+    got.fit(data=DataLoader(records, 16), epochs=4, on_epoch=advance)
+    torch.testing.assert_close(got.module.weight, want.module.weight, atol=1e-5, rtol=0)

@@ -10,7 +10,9 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import torch
 from torch import nn
+from torch.utils.data import DataLoader
 
 from lockstep._scratch import scratch
 from lockstep._warnings import warn
@@ -19,7 +21,7 @@ from lockstep.torch._compare._step import ReadsPadding
 from lockstep.torch._feed._feeding import Feeding
 from lockstep.torch._feed._loader import parts_of
 from lockstep.torch._feed._reading import Splits
-from lockstep.torch._feed._seeds import own_snapshot, seeded, snapshot
+from lockstep.torch._feed._seeds import Generators, State, own_snapshot, seeded, snapshot
 from lockstep.torch._feed._stream import Start
 from lockstep.torch._job import Job
 from lockstep.torch._private import BatchNorm
@@ -45,6 +47,7 @@ class Reading(NamedTuple):
     within: int  # steps of the next epoch
     steps: int  # of the call
     start: Start | None
+    generators: State | None = None  # the script's global ones, if all earlier data were fixed
 
 
 @dataclass
@@ -210,7 +213,9 @@ class Course:
         place, preview = self.place, self._data.preview
         start = preview.stream.start_of(place.position) if preview else None
         epochs, within = divmod(place.position, self._data.whole_epoch())
-        place.reading = Reading(epochs, within, place.steps, start and (start[0] - place.position, *start[1:]))
+        has_drawn = preview or "draws" in self._data.order or (place.reading and not place.reading.generators)
+        generators = None if has_drawn else _generators_after(self._data.loader, epochs - self._first_epoch)
+        place.reading = Reading(epochs, within, place.steps, start and (start[0] - place.position, *start[1:]), generators)
         place.widenings, place.is_stale = [], False
 
     def restore(self, place: Place, arguments: Mapping[str, Any], modes: Mapping[nn.Module, bool], peaks: Sequence[float]) -> None:
@@ -301,7 +306,8 @@ class Course:
 
         start = reading.start and (position + reading.start[0], *reading.start[1:])
         if data.preview and not start and not training.steps_per_epoch:
-            start = reading.epochs * whole, reading.epochs, data.preview.stream.state
+            known = reading.generators or []
+            start = reading.epochs * whole, reading.epochs, [*known, *data.preview.stream.state[len(known) :]]
         if data.preview and start:  # the job reads its first steps once more
             restore_own()
         data.continue_at(position, far=False, start=start)
@@ -324,3 +330,13 @@ class Course:
         if self._reading and not self._data_checksum and not self._data.preview:
             self._data_checksum = self._data.checksum()
         return self.job.checksum(with_data=False) ^ self._data_checksum
+
+
+def _generators_after(loader: Any, passes: int) -> State:
+    """Return the global generators as the script's own loop would have them after some passes over fixed data."""
+    generators, restore = Generators([]), snapshot()
+    for _ in range(passes if isinstance(loader, DataLoader) and loader.generator is None else 0):
+        torch.empty((), dtype=torch.int64).random_()  # each pass draws a seed for its workers, even if it has none
+    state = generators.get()
+    restore()
+    return state

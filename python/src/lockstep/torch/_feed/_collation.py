@@ -11,8 +11,9 @@ import torch
 from torch import Tensor
 from torch.utils.data import DataLoader, IterableDataset, default_collate, get_worker_info
 
+from lockstep.torch._feed._counting import Counters
 from lockstep.torch._feed._layout import Place, batch_axes, checksums, fields, same
-from lockstep.torch._feed._seeds import own_snapshot, snapshot
+from lockstep.torch._feed._seeds import own_snapshot, snapshot, variables_of
 
 _PROBE = 32  # records
 
@@ -24,7 +25,7 @@ class Collation:
     axes: dict[Place, int] | None = None  # of the batch
     padding: dict[Place, float] = field(default_factory=dict)  # the values with which it pads
     separate: bool = False  # the rows of a record do not depend on the other records, except for padding at their end
-    repeats: bool = False  # the records were the same when they were read and collated again
+    repeats: bool = False  # the records were the same when they were read and collated again, and depend on no counter
 
 
 def _fetch(dataset: Any, indices: Sequence[int]) -> Any:
@@ -70,8 +71,9 @@ def follows_generators(loader: DataLoader[Any]) -> bool:
             restore()
 
     restore_own = own_snapshot([loader])  # only after both reads, because a generator of the dataset must make them differ
+    counters = Counters(variables_of([loader]))
     try:
-        return read() == read()
+        return read() == read() and not counters.have_moved()
     except Exception:  # noqa: BLE001 - as in examine
         return False
     finally:
@@ -90,7 +92,10 @@ def _probe(collate: Callable[[list[Any]], Any], dataset: Any, records: list[Any]
     def read() -> list[Any]:
         return records if isinstance(dataset, IterableDataset) else list(_fetch(dataset, _spread(dataset)))
 
-    return _examine(lambda some: collate([_own(record) for record in some]), list(records), read)
+    counters = Counters(variables_of([dataset, collate]))
+    found = _examine(lambda some: collate([_own(record) for record in some]), list(records), read)
+    found.repeats &= not counters.have_moved()
+    return found
 
 
 def _own(x: Any) -> Any:

@@ -7,8 +7,8 @@ Records count as fixed if reading all of them moves no generator, and a second r
 even a rare transform. The second finds what draws from elsewhere, such as a generator that is created for each record.
 
 Further test reads let most random loaders show that early. If the loader has num_workers, all tests happen only in its worker
-processes. Otherwise the generators of the dataset are set back afterwards. A counter inside the dataset stays advanced, so its
-batches are reproducible but differ from those of the script's own loop.
+processes. Otherwise the generators and the counters of the dataset are set back afterwards. An iterator inside the dataset stays
+advanced, so its batches are reproducible but differ from those of the script's own loop.
 """
 
 import math
@@ -29,8 +29,9 @@ from torch.utils.data import DataLoader, Dataset, DistributedSampler, IterableDa
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._feed._collation import Collation, examine, worker_options
+from lockstep.torch._feed._counting import Counters
 from lockstep.torch._feed._layout import checksums, fields
-from lockstep.torch._feed._seeds import state_reader
+from lockstep.torch._feed._seeds import state_reader, variables_of
 
 type Data = Dataset[Any] | Iterable[Any]
 
@@ -272,12 +273,13 @@ def _chunks(dataset: Any, what: str, watched: bool) -> Iterator[Any]:
         yield from (dataset[start : start + size] for start in range(0, len(dataset), size))
         return
     stream, size = isinstance(dataset, IterableDataset), _FIRST
-    read_state = state_reader(parts_of(dataset))
+    read_state, counters = state_reader(parts_of(dataset)), Counters(variables_of(parts_of(dataset)))
     before, start = read_state(), 0
     records = iter(dataset) if stream else (dataset[i] for i in range(len(dataset)))
     while True:
         chunk = list(islice(records, size))
-        if watched and before != read_state():
+        checks_counters = not start or not chunk  # that is too slow for every chunk
+        if watched and (before != read_state() or (checks_counters and counters.have_moved())):
             raise Varies
         if not chunk:
             return

@@ -14,6 +14,7 @@ import torch
 from torch import Tensor, nn
 
 from lockstep.torch._capture._variables import GENERATORS, Snapshot
+from lockstep.torch._feed._counting import Counters
 from lockstep.torch._private import reseed_quietly
 
 State = list[Any]  # of Generators. It survives JSON, with lists for its arrays
@@ -61,14 +62,15 @@ def global_state() -> bytes:
 
 def state_reader(owners: Iterable[object]) -> Callable[[], bytes]:
     """Return a function like global_state, which also covers all generators that some objects lead to."""
-    found = _own_generators(owners)
+    found = _generators_in(variables_of(owners))
     return lambda: global_state() + pickle.dumps([x.get_state().numpy() if isinstance(x, torch.Generator) else x for x in found])
 
 
 def own_snapshot(owners: Iterable[object]) -> Callable[[], None]:
-    """Return a function that takes all generators that some objects lead to, such as a dataset's own, back to their present state."""
-    undo: list[Callable[[], object]] = []
-    for x in _own_generators(owners):
+    """Return a function that takes all generators and counters that some objects lead to back to their present state."""
+    variables = variables_of(owners)
+    undo: list[Callable[[], object]] = [Counters(variables).restore]
+    for x in _generators_in(variables):
         if isinstance(x, np.random.Generator):
             undo.append(partial(setattr, x.bit_generator, "state", x.bit_generator.state))
         elif isinstance(x, random.Random):
@@ -85,9 +87,13 @@ def own_snapshot(owners: Iterable[object]) -> Callable[[], None]:
     return restore
 
 
-def _own_generators(owners: Iterable[object]) -> list[Any]:
-    objects = Snapshot({"data": {str(i): x for i, x in enumerate(owners)}}).objects.values()
-    return [x for x in objects if issubclass(type(x), (*GENERATORS, torch.Generator)) and not isinstance(x, random.SystemRandom)]
+def variables_of(owners: Iterable[object]) -> Snapshot:
+    """Return a snapshot of some parts of a loader."""
+    return Snapshot({"data": {str(i): x for i, x in enumerate(owners)}})
+
+
+def _generators_in(variables: Snapshot) -> list[Any]:
+    return [x for x in variables.objects.values() if issubclass(type(x), (*GENERATORS, torch.Generator)) and not isinstance(x, random.SystemRandom)]
 
 
 class Generators:
