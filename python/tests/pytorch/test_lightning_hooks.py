@@ -131,6 +131,71 @@ def test_a_callback_that_decides_by_a_sampled_metric_is_refused() -> None:
         lockstep.torch.fit(*build("ours", lambda: Measuring("named"), lambda: [Impatient()]), loader(), validation())
 
 
+class ReturningEarly(pl.Callback):
+    def on_train_epoch_end(self, trainer: Any, module: Any) -> None:
+        if module.accuracy.compute() < 0.9:
+            return
+        trainer.should_stop = True
+
+
+class Delegating(pl.Callback):
+    def on_train_epoch_end(self, trainer: Any, module: Any) -> None:
+        if module.accuracy.compute() >= 0.9:
+            self.finish(trainer)
+
+    def finish(self, trainer: Any) -> None:
+        trainer.should_stop = True
+
+
+class Passing(pl.Callback):
+    def on_train_epoch_end(self, trainer: Any, module: Any) -> None:
+        self.judge(trainer, module.accuracy.compute())
+
+    def judge(self, trainer: Any, accuracy: Any) -> None:
+        trainer.should_stop = accuracy >= 0.9
+
+
+@pytest.mark.parametrize("kind", [ReturningEarly, Delegating, Passing])
+def test_an_indirect_decision_by_a_sampled_metric_is_refused(kind: type) -> None:
+    with pytest.raises(lockstep.InvalidJob, match=f"(?s){kind.__name__}.* changes the training.*should_stop ="):
+        lockstep.torch.fit(*build("ours", lambda: Measuring("named"), lambda: [kind()]), loader(), validation())
+
+
+class Guarded(pl.Callback):
+    def on_train_epoch_end(self, trainer: Any, module: Any) -> None:
+        if not module.outputs["train"]:
+            return
+        trainer.optimizers[0].param_groups[0]["lr"] /= 2
+
+
+def test_a_hook_may_return_if_nothing_was_collected() -> None:
+    assert_same(*compare(lambda: Measuring("named"), lambda: [Guarded()], max_epochs=2), "val_loss")
+
+
+class Gated(Classifier):
+    def last_loss(self) -> Any:
+        return self.trainer.callback_metrics.get("val_loss", 9)
+
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        loss = F.cross_entropy(self.net(batch[0]), batch[1])
+        return 2 * loss if self.current_epoch and self.last_loss() < 1 else loss
+
+
+class Printing(Classifier):
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        print(self.trainer.callback_metrics.get("val_loss"))
+        return F.cross_entropy(self.net(batch[0]), batch[1])
+
+
+def test_a_step_may_only_log_the_logged_metrics() -> None:
+    trainer, module = build("refused", Gated)
+    with pytest.raises(lockstep.InvalidJob, match="(?s)depends on the Trainer's logged metrics.*callback_metrics.get"):
+        lockstep.torch.fit(trainer, module, loader(), validation())
+    assert trainer.global_step == 0
+
+    assert_same(*compare(Printing, max_epochs=2), "val_loss")
+
+
 class Ramp(Classifier):
     def training_step(self, batch: Any, batch_idx: int) -> Any:
         return super().training_step(batch, batch_idx) * (1 + self.current_epoch)

@@ -17,6 +17,7 @@ from types import CodeType
 from typing import Any
 
 from lockstep._errors import InvalidJob
+from lockstep.torch._capture._export import source_of
 from lockstep.torch._capture._flow import Source
 from lockstep.torch._capture._lines import Call, quote
 from lockstep.torch._capture._variables import is_installed
@@ -28,6 +29,7 @@ _SUFFIXES = ("", "_step", "_epoch")  # which Lightning adds to a logged name
 _LOGS = ("callback_metrics", "logged_metrics", "progress_bar_metrics")  # of the trainer
 _COLLECTING = ("update", "append", "extend")  # methods of metrics and lists
 _CHANGING = ("step", "requires_grad_", "freeze", "unfreeze", "add_param_group", "setup_optimizers", "load_state_dict")  # methods
+_JUMPS = (ast.Return, ast.Continue, ast.Break)
 _ADVICE = "the loss that training_step returns, or a metric with a name of its own that validation_step logs"
 
 
@@ -37,10 +39,13 @@ class Sampled:
     def __init__(self, trainer: Any, step: Step) -> None:
         self._trainer, self._step = trainer, step
         self._lines: set[Call] = set()  # that log a sampled value
+        self._informed: set[str] = set()  # the names of the methods that get a sampled value as an argument
+        self._controlled: set[str] = set()  # and of those that are called only if a sampled value allows it
         self.logged = {name for name in step.logged if name not in step.loss_names}
         """The sampled names that training_step or a hook logs."""
 
         methods = dict(_methods(trainer))
+        self._check_logs(methods)
         in_step = _called(methods, lambda name: name in ("training_step", "forward"))
         self._paths = {f".{path}" for path in (*step.collected, *step.metrics) if path}
         self._decisive = {path for code in in_step for path in _reads(methods[code])} - self._paths  # the loss may read these
@@ -52,8 +57,8 @@ class Sampled:
         resets |= {_path(target) for x in assignments for target in x.targets}
 
         known = -1
-        while known < len(self._paths) + len(self.logged):  # each round follows at least one more attribute, method or logged name
-            known = len(self._paths) + len(self.logged)
+        while known < (size := sum(map(len, (self._paths, self.logged, self._informed, self._controlled)))):
+            known = size  # each round follows at least one more attribute, method or logged name
             for code in (code for code in methods if code not in in_step):
                 self._follow(code, methods[code], resets if code in in_validation else set())
         for name in sorted(self.logged):
@@ -76,6 +81,16 @@ class Sampled:
 
         return replaced(kind, "log", watched)
 
+    def _check_logs(self, methods: Mapping[CodeType, ast.AST]) -> None:
+        """Refuse a loss that depends on the trainer's logged metrics. They are still empty, so no trial would show that."""
+        stacks = [stack for code in methods if code.co_name == "training_step" for stack in _reads_of_logs(methods, [code])]
+        for stack in stacks:
+            if source_of(self._step, *self._trainer.lightning_module.modules()).value_reaches_loss(stack, trusts_calls=True):
+                raise InvalidJob(
+                    "the loss depends on the Trainer's logged metrics, but workers run no Python code, and cannot read them. Read "
+                    f"the metric in on_train_epoch_start, and store the decision in an attribute that training_step uses{quote(stack[0])}"
+                )
+
     def _follow(self, code: CodeType, function: ast.AST, without: set[str]) -> None:
         """Add what one method computes from sampled values, and refuse it if it changes the training by them."""
         paths, reads = self._paths - without, _reads(function)
@@ -83,10 +98,13 @@ class Sampled:
             paths |= {path for path in reads for name in self.logged for suffix in _SUFFIXES if path.endswith(f".{name}{suffix}")}
         if code.co_name in _review.BATCH_HOOKS:  # of their arguments, only the loss is true
             paths |= {"batch"} | {path for path in reads if path.startswith("outputs.") and not path.startswith("outputs.loss")}
+        if code.co_name in self._informed:
+            paths |= set(code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount])
         settings = {*_review.settings(self._trainer), *self._trainer.optimizers[0].defaults, "should_stop", "requires_grad"}
 
         for statement, conditions in list(_statements(function, [])) * 2:  # a loop may use a variable above its assignment
-            if all(paths.isdisjoint(_reads(x)) for x in (statement, *conditions)):
+            is_controlled = code.co_name in self._controlled or any(paths & _reads(x) for x in conditions if not self._tests_emptiness(x))
+            if not is_controlled and paths.isdisjoint(_reads(statement)):
                 continue
 
             calls = [(x.func.attr, x.func.value, x) for x in ast.walk(statement) if isinstance(x, ast.Call) and isinstance(x.func, ast.Attribute)]
@@ -105,6 +123,21 @@ class Sampled:
             for method, _, call in calls:
                 if method in ("log", "log_dict"):
                     self._note_log(code, call, paths)
+                elif is_controlled:
+                    self._controlled.add(method)
+                elif any(paths & _reads(x) for x in (*call.args, *call.keywords)):
+                    self._informed.add(method)
+
+    def _tests_emptiness(self, condition: ast.expr) -> bool:
+        """Report whether a condition only asks if training_step has collected anything. Sample batches give the true answer to that."""
+        match condition:
+            case (
+                ast.UnaryOp(op=ast.Not(), operand=inner)
+                | ast.Compare(left=ast.Call(func=ast.Name(id="len"), args=[inner]), comparators=[ast.Constant(value=0)])
+                | ast.Call(func=ast.Name(id="len"), args=[inner])
+            ):
+                return self._tests_emptiness(inner)
+        return _path(condition) in {f".{path}" for path in self._step.collected}
 
     def _note_log(self, code: CodeType, call: ast.Call, paths: set[str]) -> None:
         """Add the names under which a call of log or log_dict reports sampled values, as far as its source shows them."""
@@ -148,6 +181,16 @@ def _called(methods: Mapping[CodeType, ast.AST], is_entry: Callable[[str], bool]
     return found
 
 
+def _reads_of_logs(methods: Mapping[CodeType, ast.AST], running: list[CodeType]) -> Iterator[list[Call]]:
+    """Yield the stacks, innermost first, with which the last of some running methods may read the trainer's logged metrics."""
+    code = running[-1]
+    for node in (x for x in ast.walk(methods[code]) if isinstance(x, ast.Attribute)):
+        if node.attr in _LOGS:
+            yield [(code, node.lineno)]
+        for callee in (x for x in methods if x.co_name == node.attr and x not in running):
+            yield from ([*stack, (code, node.lineno)] for stack in _reads_of_logs(methods, [*running, callee]))
+
+
 def _statements(parent: ast.AST, conditions: list[ast.expr]) -> Iterator[tuple[ast.stmt | ast.expr, list[ast.expr]]]:
     """Yield the simple statements in a block and the targets of its loops, each with the expressions that control it."""
     for node in ast.iter_child_nodes(parent):
@@ -161,6 +204,10 @@ def _statements(parent: ast.AST, conditions: list[ast.expr]) -> Iterator[tuple[a
                 yield from _statements(node, conditions)
             case ast.stmt():
                 yield node, conditions
+
+        # After `if accuracy < 0.9: return`, that condition also controls the rest of the block.
+        branches = [x for x in ast.walk(node) if isinstance(x, ast.If | ast.While)]
+        conditions = conditions + [x.test for x in branches if any(isinstance(part, _JUMPS) for part in ast.walk(x))]
 
 
 def _reads(node: ast.AST) -> set[str]:
