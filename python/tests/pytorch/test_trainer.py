@@ -139,6 +139,13 @@ def test_with_nothing_to_evaluate_or_save_the_job_does_not_wait(tmp_path: Path) 
     torch.testing.assert_close(type(ours.model).from_pretrained("ours/checkpoint-9").state_dict(), ours.model.state_dict())
 
 
+@pytest.mark.parametrize("is_off", [True, False])
+def test_disable_tqdm(is_off: bool, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("lockstep._progress._LINE_EVERY", 0)
+    lockstep.torch.fit(classifier(num_train_epochs=1, disable_tqdm=is_off), workers=1)
+    assert ("training:" not in capsys.readouterr().err) == is_off
+
+
 @pytest.mark.parametrize("new_head", [True, False])
 def test_a_head_from_before_the_seed_is_named(new_head: bool, recwarn: pytest.WarningsRecorder, capsys: pytest.CaptureFixture[str]) -> None:
     first = classifier()

@@ -67,6 +67,8 @@ def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options
             f"lockstep: the cluster has the unfinished job {job}. This call continues that job only if it began at the same "
             f"checkpoint. Otherwise the job stays on the cluster until you run `lockstep cancel {job}`"
         )
+    if options.get("progress") is None and trainer.args.disable_tqdm:
+        options["progress"] = False
     if trainer.args.bf16 or trainer.args.fp16:
         options["precision"] = options.get("precision") or "mixed"
     if not options.get("machines"):  # which chooses the lanes
