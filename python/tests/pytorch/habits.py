@@ -9,7 +9,7 @@ import re
 from dataclasses import dataclass, field
 
 _HEAD = """\
-import json, math, random, types
+import itertools, json, math, os, random, types
 import torch
 from torch import nn
 from torch.nn import functional as F
@@ -17,14 +17,22 @@ from torch.optim import lr_scheduler
 from torch.utils.data import ConcatDataset, DataLoader, Dataset, TensorDataset
 
 class Noisy(Dataset):
-    def __init__(self, x, y):
-        self.x, self.y = x, y
+    def __init__(self, x, y, noise=2):
+        self.x, self.y, self.noise = x, y, noise
 
     def __len__(self):
         return len(self.x)
 
     def __getitem__(self, i):
-        return self.x[i] + random.uniform(-2, 2), self.y[i]
+        return self.x[i] + (self.noise and random.uniform(-self.noise, self.noise)), self.y[i]
+
+class Curriculum(TensorDataset):
+    reads = 0
+
+    def __getitem__(self, i):
+        self.reads += 1
+        x, y = super().__getitem__(i)
+        return x * (2 if self.reads > 100 else 1), y
 
 random.seed($seed)
 torch.manual_seed($seed)
@@ -180,6 +188,8 @@ HABITS = {
     "random transform in the second part": habit(
         "data length", settings="records, batch_size = 192, 32", data="data = ConcatDataset([TensorDataset(X[:160], Y[:160]), Noisy(X[160:], Y[160:])])"
     ),
+    "counter in the dataset": habit("data", data="data = Curriculum(X, Y)"),
+    "hook turns on noise": habit("data", data="data = Noisy(X, Y, 0)", epoch="data.noise = 2"),
     "limited batches": habit("limit data", "lightning", settings='options["limit_train_batches"] = 5'),
     "max_steps": habit("limit", "lightning", "trainer", settings='options["max_steps"] = 7'),
     # The network and the loss. The topic mean stands for a loss that must be one mean, because batches are accumulated.
@@ -236,6 +246,12 @@ HABITS = {
     # Code that only logs.
     "prints now and then": habit("print", loss='if $step % 5 == 0:\n    print(f"step {$step}: {loss.item():.3f}")'),
     "prints every step": habit("print", loss='print(json.dumps({"step": $step, "root": math.sqrt($step)}))'),
+    "prints a history": habit(
+        "print", settings="history = []", loss="history.append(loss.item())\nif len(history) % 4 == 0:\n    print(sum(history) / len(history))"
+    ),
+    "reports at some steps": habit(
+        "print", settings="def report(scores):\n    print(scores.shape)", loss="if $step in {2, 5}:\n    report(scores)"
+    ),
     "logs the first batch": habit("log", "lightning", loss='if batch_idx == 0:\n    self.log("spread", scores.std())'),
     "logs the rate": habit("log", "lightning", loss='self.log_dict({"lr": optimizer.param_groups[0]["lr"], "at": torch.tensor(self.global_step)})'),
     "logs an accuracy": habit("metric", "lightning", **_ACCURACY, epoch=_LOG_ACCURACY),
@@ -245,6 +261,15 @@ HABITS = {
     "late phase": unsupported("", loss=f"if 3 < $step < 6:\n    {_PENALTY}"),
     "ramp": unsupported("", loss="loss = loss * min(1, ($step + 1) / 3)"),
     "table of factors": unsupported("", loss="loss = loss * [1, 1, 1, 3, 1, 1, 1][$step % 7]"),
+    "list as a counter": unsupported("", settings="seen = []", loss=f"seen.append(1)\nif len(seen) == 6:\n    {_PENALTY}"),
+    "tensor as a counter": unsupported("", settings="knobs.count = torch.zeros(())", loss="knobs.count += 1\nloss = loss * (1 + (knobs.count == 6))"),
+    "iterator in a container": unsupported(
+        "", settings="ramps = [iter([1] * 99), itertools.count()]", loss="[number] = itertools.islice(ramps[1], 1)\nloss = loss * (1 + (number == 2))"
+    ),
+    "helper that needs a file": unsupported(
+        "", settings="knobs.factor = 1\ndef reload():\n    os.listdir()\n    knobs.factor = 2", loss="if $step == 4:\n    reload()\nloss = loss * knobs.factor"
+    ),
+    "penalty by a logged metric": unsupported("", "lightning", loss=f'if self.trainer.callback_metrics.get("val_loss", 9) < 2:\n    {_PENALTY}'),
     "skipped batch": unsupported("", "lightning", loss="if batch_idx == 3:\n    return None"),
     "penalty for the last batch": unsupported("", "lightning", loss=f"if self.trainer.is_last_batch:\n    {_PENALTY}"),
     "periodic penalty in later epochs": unsupported("", "lightning", loss=f"if self.current_epoch and batch_idx % 4 == 3:\n    {_PENALTY}"),
@@ -254,6 +279,9 @@ HABITS = {
     ),
     "rate by the accuracy": unsupported(
         "metric", "lightning", **_ACCURACY, epoch='optimizer.param_groups[0]["lr"] = 1 - float(self.accuracy.compute())'
+    ),
+    "early return by the accuracy": unsupported(
+        "metric", "lightning", **_ACCURACY, epoch='if self.accuracy.compute() < 0.6:\n    return\noptimizer.param_groups[0]["lr"] /= 2'
     ),
     "callback scales gradients": unsupported("callback", "trainer", callbacks=_callback("on_pre_optimizer_step", "net[-1].weight.grad.mul_(0.1)")),
     "callback sets the accumulation": unsupported("accumulation", "trainer", epoch="args.gradient_accumulation_steps = 3"),
@@ -272,11 +300,11 @@ class Script:
     def is_supported(self) -> bool:
         return all(HABITS[name].is_supported for name in self.habits)
 
-    def add(self, generator: random.Random, *, is_supported: bool) -> None:
-        """Add a random habit that suits the framework and the other habits."""
+    def add(self, generator: random.Random) -> None:
+        """Add a random supported habit that suits the framework and the other habits."""
         topics = {topic for name in self.habits for topic in HABITS[name].topics.split()}
         suitable = [name for name, x in HABITS.items() if self.framework in x.frameworks and topics.isdisjoint(x.topics.split())]
-        self.habits.append(generator.choice([name for name in suitable if HABITS[name].is_supported == is_supported]))
+        self.habits.append(generator.choice([name for name in suitable if HABITS[name].is_supported]))
 
     def source(self) -> str:
         def fill(slot: re.Match[str]) -> str:
@@ -289,9 +317,14 @@ class Script:
 
 
 def compose(seed: int) -> Script:
-    """Return a script with two to five habits. Every sixth script has one that a job cannot follow."""
+    """Return a script with two to five habits. Every sixth script has one that a job cannot follow, and those take turns."""
     generator = random.Random(seed)
     script = Script(generator.choice(["plain", "trainer", "lightning", "lightning"]), seed)
-    for i in range(generator.randint(2, 5)):
-        script.add(generator, is_supported=i > 0 or seed % 6 != 5)
+    if seed % 6 == 5:
+        names = [name for name, x in HABITS.items() if not x.is_supported]
+        name = names[seed // 6 % len(names)]
+        script = Script(generator.choice(HABITS[name].frameworks), seed, [name])
+
+    for _ in range(generator.randint(2, 5) - len(script.habits)):
+        script.add(generator)
     return script
