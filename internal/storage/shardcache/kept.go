@@ -37,9 +37,23 @@ func (s *Source) obtaining(name string, fetch func(context.Context, []blobstore.
 		}
 		// Ask once more, because a change of the job's workers interrupts some transfers.
 		err = fetch(ctx, s.sources(name))
-		if errors.Is(err, blobstore.ErrAbsent) && s.conf.Remake(ctx, name) == nil {
+		if errors.Is(err, blobstore.ErrAbsent) && s.conf.Remake(ctx, name, s.upcoming()) == nil {
+			// The coordinator may soon evict the upcoming shards that it has decoded, so fetch them now.
+			s.mu.Lock()
+			s.restartPrefetchLocked()
+			s.mu.Unlock()
+
 			err = fetch(ctx, s.sources(name))
 		}
 		return err
+	})
+}
+
+// upcoming returns the queued shards that are not in the cache, in the order in which they will be opened.
+func (s *Source) upcoming() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(s.queue), func(name string) bool {
+		return s.conf.Store.HasFile(blobstore.File{SHA256: name, Size: s.sizes[name]})
 	})
 }

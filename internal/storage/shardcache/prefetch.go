@@ -29,6 +29,11 @@ func (s *Source) Prefetch(names []string) {
 			s.queue, seen[name] = append(s.queue, name), true
 		}
 	}
+	s.restartPrefetchLocked()
+}
+
+// restartPrefetchLocked makes the prefetcher request all queued shards that are missing, even if it has failed before.
+func (s *Source) restartPrefetchLocked() {
 	clear(s.tried)
 	select {
 	case s.wake <- struct{}{}:

@@ -66,8 +66,9 @@ type Config struct {
 	From func(names ...string) []blobstore.Source
 	// Dial returns the connection to the worker that keeps a shard, or nothing if its address is invalid.
 	Dial func(blobstore.KeptShard) []blobstore.Source
-	// Remake makes a coordinator decode a kept shard again, and returns once that coordinator has the shard.
-	Remake func(ctx context.Context, name string) error
+	// Remake makes a coordinator decode a kept shard again, and returns once that coordinator has the shard. It
+	// also gets the shards that the worker lacks and will open next, in that order.
+	Remake func(ctx context.Context, name string, upcoming []string) error
 	// Online reports whether the worker is currently connected to a coordinator.
 	Online func() bool
 	// Rebuild prepares the dataset again from its original files, and writes the shards to one of the Local

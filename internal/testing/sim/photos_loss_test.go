@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
@@ -93,11 +96,25 @@ func TestKeptPhotosSurviveLosses(t *testing.T) {
 	})
 
 	t.Run("the coordinator has space for only some of the lost shards", func(t *testing.T) {
-		withPhotos(t, site{coordinators: 1, workers: 4, store: decodedBytes / 2}, func(s *scenario) {
+		core, logs := observer.New(zap.InfoLevel)
+		withLoggedPhotos(t, zap.New(core), site{coordinators: 1, workers: 4, store: decodedBytes / 2}, func(s *scenario) {
 			id := s.queueKept()
 			s.loseWorkers()
 			s.addWorkers(2)
 			s.trainsTo(id, want)
 		})
+
+		var decoded int64
+		repairs := logs.FilterMessage("decoding lost shards again").All()
+		for _, repair := range repairs {
+			decoded += repair.ContextMap()["shards"].(int64)
+		}
+		t.Logf("%d repairs decoded %d shards", len(repairs), decoded)
+		if decoded == 0 || decoded > photos*5/4 {
+			t.Errorf("the coordinator decoded %d shards to replace %d", decoded, photos)
+		}
+		if len(repairs) > photos/4 {
+			t.Errorf("the coordinator went through the data files %d times", len(repairs))
+		}
 	})
 }

@@ -66,11 +66,15 @@ func writePhotos(t *testing.T, dir string) {
 
 // withPhotos plays a scenario on a cluster whose links need about ten seconds for the decoded photos.
 func withPhotos(t *testing.T, at site, play func(*scenario)) {
+	withLoggedPhotos(t, zap.NewNop(), at, play)
+}
+
+func withLoggedPhotos(t *testing.T, log *zap.Logger, at site, play func(*scenario)) {
 	dir := folder(t)
 	writePhotos(t, dir)
 	at.rate = decodedBytes / 10
 	synctest.Test(t, func(t *testing.T) {
-		s := &scenario{cluster: newCluster(t, zap.NewNop(), dir, at)}
+		s := &scenario{cluster: newCluster(t, log, dir, at)}
 		time.Sleep(10 * time.Second) // Let the workers connect, because only those that are there can decode.
 		play(s)
 		s.check(s.client.Close())

@@ -181,7 +181,10 @@ type RemakeRequest struct {
 	// The job, as named in Assignment.job_id.
 	JobKey string `protobuf:"bytes,1,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
 	// The hex SHA-256 of the shard.
-	Sha256        string `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	Sha256 string `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	// The hex SHA-256 of the other shards that the worker lacks and will read next, in that order. A coordinator that has
+	// no space for all lost shards decodes only these.
+	Upcoming      []string `protobuf:"bytes,3,rep,name=upcoming,proto3" json:"upcoming,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -228,6 +231,13 @@ func (x *RemakeRequest) GetSha256() string {
 		return x.Sha256
 	}
 	return ""
+}
+
+func (x *RemakeRequest) GetUpcoming() []string {
+	if x != nil {
+		return x.Upcoming
+	}
+	return nil
 }
 
 type RemakeResponse struct {
@@ -283,10 +293,11 @@ const file_lockstep_v1_encoding_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x16\n" +
 	"\x06output\x18\x02 \x01(\fR\x06output\x12\x1f\n" +
 	"\vkept_sha256\x18\x03 \x01(\tR\n" +
-	"keptSha256\"@\n" +
+	"keptSha256\"\\\n" +
 	"\rRemakeRequest\x12\x17\n" +
 	"\ajob_key\x18\x01 \x01(\tR\x06jobKey\x12\x16\n" +
-	"\x06sha256\x18\x02 \x01(\tR\x06sha256\"\x10\n" +
+	"\x06sha256\x18\x02 \x01(\tR\x06sha256\x12\x1a\n" +
+	"\bupcoming\x18\x03 \x03(\tR\bupcoming\"\x10\n" +
 	"\x0eRemakeResponse2Q\n" +
 	"\bEncoding\x12E\n" +
 	"\x06Encode\x12\x1a.lockstep.v1.EncodeRequest\x1a\x1b.lockstep.v1.EncodeResponse(\x010\x012O\n" +

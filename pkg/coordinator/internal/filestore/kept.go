@@ -79,7 +79,10 @@ func (s *Store) AreKept(names []string) bool {
 // Each repair has to go through all data files, so there should be few repairs. The first one covers all shards of the
 // same worker. If there is another loss, the second one covers all remaining shards. A repair takes at most half of the
 // available disk space, so that the next one does not evict its shards before the workers have fetched them.
-func (s *Store) LostWith(ctx context.Context, j *cluster.Job, name string) (lost []blobstore.File, err error) {
+//
+// If the lost shards do not fit on this node together, a shard that is decoded early would be evicted before a worker
+// asks for it. The repair then covers only the upcoming shards, which the worker is about to fetch.
+func (s *Store) LostWith(ctx context.Context, j *cluster.Job, name string, upcoming []string) (lost []blobstore.File, err error) {
 	list, err := s.Blobs.FetchList(ctx, j.Shards, s.sources(nil), 0)
 	if err != nil {
 		return nil, err
@@ -96,10 +99,26 @@ func (s *Store) LostWith(ctx context.Context, j *cluster.Job, name string) (lost
 	}
 
 	isRepeated := slices.ContainsFunc(list.Kept, has)
-	lost, room = []blobstore.File{wanted.File}, room/2-wanted.Size
+	var names []string
+	var total int64
+	candidates := map[string]blobstore.KeptShard{}
 	for _, k := range list.Kept {
-		if k != wanted && k.Size <= room && !has(k) && (isRepeated || k.Worker == wanted.Worker) {
-			lost, room = append(lost, k.File), room-k.Size
+		if isRepeated || k.Worker == wanted.Worker {
+			names, candidates[k.SHA256] = append(names, k.SHA256), k
+			total += k.Size
+		}
+	}
+
+	budget := room / 2
+	if total > room/4*3 { // The last quarter is a margin for checkpoints and other jobs.
+		// Each of the job's workers may have a repair that it has not fetched yet.
+		names, budget = upcoming, budget/int64(max(len(j.Members), 1))
+	}
+
+	lost, budget = []blobstore.File{wanted.File}, budget-wanted.Size
+	for _, name := range names {
+		if k, ok := candidates[name]; ok && k != wanted && k.Size <= budget && !has(k) {
+			lost, budget = append(lost, k.File), budget-k.Size
 		}
 	}
 	return lost, nil

@@ -30,7 +30,7 @@ func (c *Checker) Remake(ctx context.Context, r *pb.RemakeRequest) (*pb.RemakeRe
 	if err != nil {
 		return nil, c.Status(err)
 	}
-	lost, err := c.Files.LostWith(ctx, j, r.Sha256)
+	lost, err := c.Files.LostWith(ctx, j, r.Sha256, r.Upcoming)
 	if err != nil || len(lost) == 0 {
 		return &pb.RemakeResponse{}, c.Status(err)
 	}

@@ -135,7 +135,7 @@ func (c coordinators) load(ctx context.Context, f blobstore.File, use func(io.Re
 
 // remake makes a coordinator decode a lost shard of a job again. That takes as long as it must: the coordinator gives
 // up if its work stalls, and the connection fails if the coordinator does.
-func (c coordinators) remake(ctx context.Context, job, shard string) error {
+func (c coordinators) remake(ctx context.Context, r *pb.RemakeRequest) error {
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -147,7 +147,7 @@ func (c coordinators) remake(ctx context.Context, job, shard string) error {
 	})
 
 	return c.inTurn(func(to blobstore.Source) error {
-		_, err := pb.NewKeptShardsClient(to.Conn).Remake(ctx, &pb.RemakeRequest{JobKey: job, Sha256: shard})
+		_, err := pb.NewKeptShardsClient(to.Conn).Remake(ctx, r)
 		return err
 	})
 }

@@ -98,11 +98,11 @@ func (d *Disk) OpenShards(ctx context.Context, a *pb.Assignment, firstLanes map[
 
 	// Decoding lost shards again can take minutes, in which the job makes no progress. Explain that in the job's log.
 	var explained sync.Once
-	remake := func(ctx context.Context, name string) error {
+	remake := func(ctx context.Context, name string, upcoming []string) error {
 		explained.Do(func() {
 			d.conf.Outbox.Note(session.Note(a.JobId, "this worker waits for a coordinator to decode the dataset's images again, because no worker could send the decoded images"))
 		})
-		return d.coordinators.remake(ctx, a.JobId, name)
+		return d.coordinators.remake(ctx, &pb.RemakeRequest{JobKey: a.JobId, Sha256: name, Upcoming: upcoming})
 	}
 
 	return &Shards{shardcache.New(ctx, shardcache.Config{
