@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/inventory"
@@ -72,12 +75,15 @@ func commandOf(r *pb.DescribeUploadRequest) autojob.Command {
 func (u *uploaded) local(name string) string { return filepath.Join(u.tree, filepath.Clean("/"+name)) }
 
 // findSplits detects the splits of the data at Path. If Path is empty, it defaults to the upload's only file or folder,
-// or else to the whole upload.
+// or else to the whole upload. Models do not count.
 func (u *uploaded) findSplits(ctx context.Context) error {
 	top, err := os.ReadDir(u.tree)
+	top = slices.DeleteFunc(top, func(e os.DirEntry) bool {
+		return e.Name() == filekind.UploadedModels || e.Name() == path.Clean(u.Model) || inventory.HoldsModel(os.DirFS(u.tree), e.Name())
+	})
 	switch {
 	case len(top) == 0 || err != nil:
-		return cmp.Or(err, errors.New("the upload has no files"))
+		return cmp.Or(err, errors.New("the upload has no data files"))
 	case u.Path != "":
 	case u.Test != "":
 		return errors.New("the request sets test but not path, so the whole upload would be used for training, including the test data. " +

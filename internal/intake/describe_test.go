@@ -67,6 +67,39 @@ func TestDescribe(t *testing.T) {
 	}
 }
 
+func TestDescribeLeavesOutModels(t *testing.T) {
+	const onHub = "@@hub/o/m/0123456789abcdef0123456789abcdef01234567"
+	describe := func(data, model, folder string) string {
+		tree, content := t.TempDir(), fstest.MapFS{}
+		for name := range strings.FieldsSeq(data) {
+			content[name] = &fstest.MapFile{Data: []byte("text,y\nred,a\nblue,b\n")}
+		}
+		if folder != "" {
+			for _, name := range []string{"config.json", "tokenizer.json", "1_Pooling/config.json", "model.safetensors"} {
+				content[folder+"/"+name] = &fstest.MapFile{Data: []byte(`{"a": 1}`)}
+			}
+		}
+		if err := os.CopyFS(tree, content); err != nil {
+			t.Fatal(err)
+		}
+		found, err := describeUpload(t.Context(), job.Reader{}, Request{Files: Files{Tree: tree}, Describe: &pb.DescribeUploadRequest{Target: "y", Model: model}})
+		if err != nil {
+			t.Fatalf("%s with %s: %v", data, folder, err)
+		}
+		return fmt.Sprint(found)
+	}
+
+	// The response includes the numbers of rows, which are counted by the code that reads the job's data.
+	for _, data := range []string{"rows.csv", "d/jan.csv d/feb.csv", "jan.csv feb.csv", "train.csv test.csv"} {
+		for model, folder := range map[string]string{"hf://o/m": onHub, "./base": "base"} {
+			want := describe(data, model, "")
+			if got := describe(data, model, folder); got != want {
+				t.Errorf("%s with %s:\n got %s\nwant %s", data, model, got, want)
+			}
+		}
+	}
+}
+
 func TestDescribeRefusesMistakes(t *testing.T) {
 	const table = "a,y\n1,2\n3,4\n"
 	parent := t.TempDir()

@@ -82,10 +82,14 @@ func SystemNames() []string {
 	return []string{"__MACOSX", "@eaDir", "#recycle", "$RECYCLE.BIN", "Thumbs.db"}
 }
 
+// UploadedModels is the top-level folder of an upload that holds its models from the Hugging Face Hub. It counts as
+// hidden, so that a job whose data are the whole upload does not read the models' files.
+const UploadedModels = "@@hub"
+
 // IsHidden reports whether any element of a slash-separated path is a hidden or system name, such as .git or __MACOSX.
 func IsHidden(name string) bool {
 	for part := range strings.SplitSeq(name, "/") {
-		if strings.HasPrefix(part, ".") && part != "." || slices.Contains(SystemNames(), part) {
+		if strings.HasPrefix(part, ".") && part != "." || part == UploadedModels || slices.Contains(SystemNames(), part) {
 			return true
 		}
 	}
@@ -97,7 +101,9 @@ var hiddenAmongTables = regexp.MustCompile(`(?is)^(\..*|_[^=]*|~\$.*|.*~|@eaDir|
 // IsHiddenAmongTables reports whether one path element should be skipped in a folder of tables, where Spark leaves
 // marker files and Office leaves lock files. The rule does not suit images, because there a folder such as _background_
 // is a class.
-func IsHiddenAmongTables(name string) bool { return hiddenAmongTables.MatchString(name) }
+func IsHiddenAmongTables(name string) bool {
+	return name == UploadedModels || hiddenAmongTables.MatchString(name)
+}
 
 // ImageSuffixes returns the extensions to try when looking for an image file by its id, the most likely first.
 func ImageSuffixes() []string {

@@ -83,7 +83,7 @@ func tablesIn(ctx context.Context, folder fs.FS, given, pattern string) ([]strin
 		if strings.HasPrefix(path.Base(name), "_") && filekind.Is(name, filekind.CSV) && !strings.HasPrefix(skipped, Train) {
 			skipped = name
 		}
-		return filekind.IsHiddenAmongTables(path.Base(name)) || !mayMatch(pattern, name)
+		return filekind.IsHiddenAmongTables(path.Base(name)) || !mayMatch(pattern, name) || pattern == "" && HoldsModel(folder, name)
 	})
 	if err != nil {
 		return nil, err
@@ -124,6 +124,19 @@ func Matches(pattern, name string) bool {
 func mayMatch(pattern, name string) bool {
 	ok, below := pathscope.Match(cmp.Or(pattern, "*"), name)
 	return ok || below
+}
+
+// HoldsModel reports whether a subfolder is a pretrained model, whose JSON files are not tables. It must have both a
+// configuration and weights, under the names that Hugging Face gives them.
+func HoldsModel(root fs.FS, folder string) bool {
+	hasAny := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool {
+			_, err := fs.Stat(root, path.Join(folder, name))
+			return err == nil
+		})
+	}
+	return hasAny("config.json", "adapter_config.json") &&
+		hasAny("model.safetensors", "model.safetensors.index.json", "adapter_model.safetensors", "pytorch_model.bin", "pytorch_model.bin.index.json")
 }
 
 func isReadme(name string) bool {

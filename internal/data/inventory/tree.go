@@ -69,6 +69,8 @@ func (f *Folder) addFolder(ctx context.Context, root fs.FS, top string) error {
 		}
 
 		switch kind := file.Kind(); {
+		case file.Type.IsDir() && HoldsModel(root, name):
+			return fs.SkipDir
 		case file.Type.IsDir():
 		case kind.Is(filekind.Image):
 			f.addImage(name)
