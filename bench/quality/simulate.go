@@ -16,7 +16,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
-	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 )
 
 // memoryPerCore is the memory of a simulated machine, in bytes for each of its cores.
@@ -125,7 +124,7 @@ func (t task) newComparison(ctx context.Context, j *prepare.Job) (comparison, er
 		c.DeltaBytes = 4 * float64(j.Plan.Trained())
 	}
 
-	files, err := jobfile.LocalFiles(ctx, j.Spec, j.Root)
+	files, err := prepare.LocalFiles(ctx, j.Spec, j.Root)
 	if err != nil {
 		return c, err
 	}

@@ -112,7 +112,7 @@ func checkData(ctx context.Context, spec *job.Spec, root string) error {
 		return spec.Data.CheckFirstRecord(ctx, root)
 	}
 
-	files, err := jobfile.LocalFiles(ctx, spec, root)
+	files, err := prepare.LocalFiles(ctx, spec, root)
 	if err == nil && files.Within(smallBytes) {
 		_, err = resolve.Summary(ctx, spec, root)
 	}

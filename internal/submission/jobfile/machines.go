@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/userio/pipe"
@@ -66,7 +67,7 @@ func (f *File) hashData(ctx context.Context, spec *job.Spec) (hashes []string) {
 	if err != nil || f.EarlierScale == nil || spec.Data.Name != "" {
 		return nil
 	}
-	data, err := dataFiles(ctx, spec, root)
+	data, err := prepare.DataFiles(ctx, spec, root)
 	if err != nil {
 		return nil
 	}

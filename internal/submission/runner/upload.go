@@ -56,13 +56,13 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 	// With --upload auto, force an upload if the job uses a model from the Hugging Face Hub. A coordinator may share
 	// this machine's download cache, but its workers might not.
 	if u == "auto" && jobfile.UsesHub(spec) {
-		if _, err := jobfile.LocalFiles(ctx, spec, root); err == nil {
+		if _, err := prepare.LocalFiles(ctx, spec, root); err == nil {
 			u = "always"
 		}
 	}
 	if u != "always" && spec.Data.Name == "" {
 		var err error
-		if files, err := jobfile.LocalFiles(ctx, spec, root); err == nil {
+		if files, err := prepare.LocalFiles(ctx, spec, root); err == nil {
 			// Hash the files here only to show progress. The steps below reuse the cached hashes, and report any
 			// errors.
 			_, _ = jobfile.Hash(ctx, files, warn)
@@ -106,7 +106,7 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 // cannotUpload is called after the cluster has rejected a job because of missing files. It returns an error if this
 // machine lacks some of the files too, so that an upload cannot help.
 func cannotUpload(ctx context.Context, spec *job.Spec, root string, refusal error) error {
-	_, err := jobfile.LocalFiles(ctx, spec, root)
+	_, err := prepare.LocalFiles(ctx, spec, root)
 	switch {
 	case err == nil:
 		return nil
@@ -119,7 +119,7 @@ func cannotUpload(ctx context.Context, spec *job.Spec, root string, refusal erro
 // sendData uploads a job's files, and returns the data root that refers to them on the cluster. It does not decode the
 // data. The leader does that, and keeps the upload even if it rejects the job.
 func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb.SubmitRequest, root string, warn io.Writer) (string, error) {
-	files, err := jobfile.LocalFiles(ctx, spec, root)
+	files, err := prepare.LocalFiles(ctx, spec, root)
 	if err != nil {
 		return "", usererr.Usage(err)
 	}

@@ -94,7 +94,7 @@ func resolveSmall(ctx context.Context, given *jobfile.Job, maxBytes int64) (_ *p
 
 // filesWithin reports whether all of a job's files exist and their total size is at most maxBytes.
 func filesWithin(ctx context.Context, spec *job.Spec, root string, maxBytes int64) bool {
-	files, err := jobfile.LocalFiles(ctx, spec, root)
+	files, err := prepare.LocalFiles(ctx, spec, root)
 	return err == nil && files.Within(maxBytes)
 }
 

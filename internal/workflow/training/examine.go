@@ -5,9 +5,9 @@ import (
 	"os"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
-	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -25,7 +25,7 @@ func (t *Training) examinesLater(ctx context.Context, spec *job.Spec, root strin
 		return false
 	}
 
-	files, err := jobfile.LocalFiles(ctx, spec, root)
+	files, err := prepare.LocalFiles(ctx, spec, root)
 	// The job cannot be reloaded later if its files are not all local, or if the new model has overwritten its initial
 	// weights.
 	if err != nil || spec.Data.Name != "" || slices.ContainsFunc(files.Paths(), t.isOut) {

@@ -16,7 +16,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
-	"github.com/lockstep-ml/lockstep/internal/submission/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/submission/runner"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/outfile"
@@ -176,7 +175,7 @@ func (t *Tuning) upload(ctx context.Context, c *runner.Conn, spec *job.Spec, req
 	// Otherwise upload the files of all choices together, so that they share one data root.
 	var paths []string
 	for _, s := range append(others, spec) {
-		files, err := jobfile.LocalFiles(ctx, s, root)
+		files, err := prepare.LocalFiles(ctx, s, root)
 		if err != nil {
 			return usererr.Usage(err)
 		}

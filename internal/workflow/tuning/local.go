@@ -43,7 +43,7 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 		return nil, usererr.Usage(err)
 	}
 	// Fail early if the job's files are missing, because every trial would fail.
-	if _, err := jobfile.LocalFiles(ctx, spec, request.GetDataRoot()); err != nil && len(t.otherFiles()) == 0 {
+	if _, err := prepare.LocalFiles(ctx, spec, request.GetDataRoot()); err != nil && len(t.otherFiles()) == 0 {
 		return nil, usererr.Usage(err)
 	}
 	if spec.Start.Weights != "" {

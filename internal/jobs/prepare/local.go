@@ -1,21 +1,17 @@
-package jobfile
+package prepare
 
 import (
 	"context"
-	"io"
 
-	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/data/inventory"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/weights"
-	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // LocalFiles lists the job's input files on this machine: its data and its initial weights. The data is left out if it
 // is a named dataset, which is stored on the cluster.
 func LocalFiles(ctx context.Context, spec *job.Spec, root string) (*inventory.Listing, error) {
-	files, err := dataFiles(ctx, spec, root)
+	files, err := DataFiles(ctx, spec, root)
 	if err != nil {
 		return nil, err
 	}
@@ -24,7 +20,8 @@ func LocalFiles(ctx context.Context, spec *job.Spec, root string) (*inventory.Li
 	return files, spec.Explain(err)
 }
 
-func dataFiles(ctx context.Context, spec *job.Spec, root string) (*inventory.Listing, error) {
+// DataFiles is like [LocalFiles], but leaves out the initial weights.
+func DataFiles(ctx context.Context, spec *job.Spec, root string) (*inventory.Listing, error) {
 	files := new(inventory.Listing)
 	if spec.Data.Name != "" {
 		return files, nil
@@ -37,15 +34,4 @@ func dataFiles(ctx context.Context, spec *job.Spec, root string) (*inventory.Lis
 		files.Add(inventory.Use{Field: field}, paths...)
 	}
 	return files, nil
-}
-
-// Hash returns the size and SHA-256 of each listed file. It shows a progress bar while it reads them.
-func Hash(ctx context.Context, files *inventory.Listing, out io.Writer) ([]blobstore.File, error) {
-	t := display.NewTransfer(out, "")
-	defer t.End()
-	show := t.Of(len(files.Files))
-	return blobstore.HashFiles(ctx, files.Paths(), func(done, all int64) {
-		show("reading", done, all)
-		progress.Report(ctx, "reading the data", done, all)
-	})
 }
