@@ -1,7 +1,7 @@
 #!/bin/sh
 # Generates the Go code of every .proto file beside it, with the plugins that
-# go.mod pins, and the messages that the Python client uses. Needs protoc
-# (Debian: protobuf-compiler and libprotobuf-dev).
+# go.mod pins, and the stubs of the Python package. Needs protoc and grpc_python_plugin
+# (Debian: protobuf-compiler, protobuf-compiler-grpc and libprotobuf-dev).
 set -eu
 cd "$(dirname "$0")"
 plugins=$(mktemp -d)
@@ -13,5 +13,8 @@ protoc -I . \
   --go_out=. --go_opt=paths=source_relative \
   --go-grpc_out=. --go-grpc_opt=paths=source_relative \
   lockstep/v1/*.proto onnx/*.proto
+
+# The Python package hides any stubs that a user generates, because both are named lockstep. It must therefore have all of them.
 protoc -I . --python_out=../python/src --pyi_out=../python/src \
-  lockstep/v1/files.proto lockstep/v1/jobs.proto lockstep/v1/searches.proto lockstep/v1/types.proto
+  --plugin=protoc-gen-grpc_python="$(command -v grpc_python_plugin)" --grpc_python_out=../python/src \
+  lockstep/v1/*.proto

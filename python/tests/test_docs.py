@@ -1,6 +1,7 @@
 """The examples of docs/use/python.md and docs/reference/api.md work as written, except for the addresses."""
 
 import hashlib
+import importlib
 import os
 import re
 import subprocess
@@ -55,6 +56,25 @@ def test_grpcurl_walk_through(plain_cluster: Cluster) -> None:
     assert 'target: "y"' in output
     shell("lockstep train job.yaml --out local.safetensors")
     assert same_files("model.safetensors", "local.safetensors")
+
+
+def test_client_of_the_api_page(plain_cluster: Cluster) -> None:
+    shell(blocks("reference/api.md", "sh", plain_cluster)[0])  # writes train.csv and job.yaml
+    (client,) = blocks("reference/api.md", "python", plain_cluster)
+    exec(client, {})  # noqa: S102
+    shell("lockstep train job.yaml --out local.safetensors")
+    assert same_files("model.safetensors", "local.safetensors")
+
+
+def test_package_has_the_stubs_of_all_services() -> None:
+    services = [
+        (file.stem, service)
+        for file in (DOCS.parent / "proto/lockstep/v1").glob("*.proto")
+        for service in re.findall(r"^service (\w+)", file.read_text(), re.MULTILINE)
+    ]
+    assert ("uploads", "Uploads") in services
+    for file, service in services:
+        assert hasattr(importlib.import_module(f"lockstep.v1.{file}_pb2_grpc"), f"{service}Stub")
 
 
 def test_grpcurl_with_tls(cluster: Cluster) -> None:

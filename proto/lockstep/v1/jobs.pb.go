@@ -793,29 +793,33 @@ func (x *SubmissionProgressResponse) GetJobId() string {
 	return ""
 }
 
+// SubmitRequest describes a job and its files.
+//
+// An ordinary client needs only the fields that are marked "Basic": job_yaml, either upload or data_root, and optionally
+// file_name, overrides, validate_only and request_id. Leave all other fields unset, unless you need their feature.
 type SubmitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The contents of the job file, in YAML.
+	// Basic. The contents of the job file, in YAML.
 	JobYaml []byte `protobuf:"bytes,1,opt,name=job_yaml,json=jobYaml,proto3" json:"job_yaml,omitempty"`
-	// The name of the job file, for use in error messages.
+	// Basic. The name of the job file, for use in error messages.
 	FileName string `protobuf:"bytes,2,opt,name=file_name,json=fileName,proto3" json:"file_name,omitempty"`
-	// The directory that relative data paths start from, on the file system of the coordinators and workers. It must be
-	// empty if upload is set.
+	// Basic. The directory that relative data paths start from, on the file system of the coordinators and workers. It
+	// must be empty if upload is set.
 	DataRoot string `protobuf:"bytes,3,opt,name=data_root,json=dataRoot,proto3" json:"data_root,omitempty"`
-	// Overrides for fields of the job file, each as "path=value", for example "optimizer.adam.lr=0.01".
+	// Basic. Overrides for fields of the job file, each as "path=value", for example "optimizer.adam.lr=0.01".
 	Overrides []string `protobuf:"bytes,4,rep,name=overrides,proto3" json:"overrides,omitempty"`
-	// If true, the job is only checked and not queued.
+	// Basic. If true, the job is only checked and not queued.
 	ValidateOnly bool `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// An idempotency key that the caller chooses. Repeating a request with the same ID does not queue a second job.
-	// Reusing an ID with a different job or different data is an error. It may be empty if the caller never retries.
+	// Basic. An idempotency key that the caller chooses. Repeating a request with the same ID does not queue a second
+	// job. Reusing an ID with a different job or different data is an error. It may be empty if the caller never retries.
 	RequestId string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// The digests of the job's files on the caller's machine, as computed by Digests in the Go package
 	// internal/jobs/prepare. If the coordinator's copies of the files differ, the request fails with DataMissing. This
 	// field is ignored for uploads.
 	FileDigests map[string]string `protobuf:"bytes,7,rep,name=file_digests,json=fileDigests,proto3" json:"file_digests,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// If set, the job reads these uploaded files instead of files on the coordinators' own file system. To find out which
-	// files a job needs, send an Upload that lists no files. If the job needs any, the request fails with a DataMissing
-	// detail that lists them.
+	// Basic. If set, the job reads these uploaded files instead of files on the coordinators' own file system. To find
+	// out which files a job needs, send an Upload that lists no files. If the job needs any, the request fails with a
+	// DataMissing detail that lists them.
 	Upload *Upload `protobuf:"bytes,8,opt,name=upload,proto3" json:"upload,omitempty"`
 	// The number of images in the job's archives or Parquet files, or 0 if it is unknown. Uploads.CheckRoom uses it to
 	// estimate the disk space that the job needs.

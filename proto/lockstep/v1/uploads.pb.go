@@ -54,8 +54,9 @@ type DescribeUploadRequest struct {
 	User   string `protobuf:"bytes,16,opt,name=user,proto3" json:"user,omitempty"`
 	Item   string `protobuf:"bytes,17,opt,name=item,proto3" json:"item,omitempty"`
 	Rating string `protobuf:"bytes,18,opt,name=rating,proto3" json:"rating,omitempty"`
-	// The following fields configure pretrained models. The models' files are needed in the upload for Jobs.Submit.
-	// This call needs them only to tell whether subfolders of text files are classes, and otherwise takes them for a corpus.
+	// The following fields configure pretrained models. The files of a model in the upload never count as data.
+	// This call needs the model only to tell whether subfolders of text files are classes. If the model is not in the
+	// upload and the coordinator may not download it, they are taken for a corpus.
 	Model         string `protobuf:"bytes,19,opt,name=model,proto3" json:"model,omitempty"`
 	TextEncoder   string `protobuf:"bytes,20,opt,name=text_encoder,json=textEncoder,proto3" json:"text_encoder,omitempty"`
 	ImageEncoder  string `protobuf:"bytes,21,opt,name=image_encoder,json=imageEncoder,proto3" json:"image_encoder,omitempty"`

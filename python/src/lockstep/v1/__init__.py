@@ -1,1 +1,1 @@
-"""The messages of the gRPC API, which proto/generate.sh generates."""
+"""The messages and service stubs of the gRPC API, which proto/generate.sh generates."""
