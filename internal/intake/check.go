@@ -74,6 +74,9 @@ type Checked struct {
 	// Validations lists the ways to give the job a validation set for a hyperparameter search, best first. Each way is
 	// a list of overrides. It is empty if the job needs none.
 	Validations [][]string
+	// WithModels is set if the coordinator has downloaded models for the job. It is the same request with an upload that
+	// includes those models, so that checking it again needs no download and gives the same commits.
+	WithModels *pb.SubmitRequest
 }
 
 // Check validates a submitted job: it reads the job's data, and sizes the network to match them.
@@ -193,6 +196,11 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, ava
 	}
 	if err := sameFiles(ctx, spec, root, r.FileDigests); err != nil {
 		return nil, Missing(err)
+	}
+	if reader.Scope.Sent() {
+		if err := checkUploadedModels(spec); err != nil {
+			return nil, err
+		}
 	}
 
 	// Read the data, fill in the defaults unless the job is resolved, and size the network. This is the slow part.

@@ -32,9 +32,8 @@ type Head struct {
 	Data []string
 	// Weights lists the weight files and pretrained models that the job starts from, keyed by job field.
 	Weights map[string]string
-	// Text and Overrides are the job file and overrides to use instead of those in the request. They are set only if
-	// the request lists its files in a pb.Upload message, in which case Read rewrites the job.
-	Text      []byte
+	// Overrides replaces the overrides of the request. It is set only if the request lists its files in a pb.Upload
+	// message.
 	Overrides []string
 	// AllMachines is true if the job sets scale.machines to "all". If Request.Cluster is set too, ScaleOverride is the
 	// override that replaces "all" with the actual cluster, and ScaleNote explains that to the user.
@@ -70,13 +69,13 @@ func read(_ context.Context, reader job.Reader, r Request) (Head, error) {
 	// Do not rewrite the job yet if the upload only refers to a stored list of its files. The coordinator replaces that
 	// reference with the list itself before it needs the rewritten job.
 	if r.Job.Upload != nil && r.Job.Upload.List == nil {
-		if h.Text, h.Overrides, err = withUpload(reader, spec, r.Job); err != nil {
+		if h.Overrides, err = uploadOverrides(spec, r.Job); err != nil {
 			return Head{}, err
 		}
 	}
-	if spec.Start.Weights != "" || len(spec.Pretrained) > 0 {
+	if models := modelsOf(spec); spec.Start.Weights != "" || len(models) > 0 {
 		h.Weights = maps.Collect(spec.Start.Fields())
-		maps.Insert(h.Weights, spec.Models())
+		maps.Copy(h.Weights, models)
 	}
 	if r.Dataset != nil {
 		err = r.Dataset.serves(spec, h.Weights, blobstore.IsID(r.Job.DataRoot))
@@ -98,7 +97,8 @@ func (d *Dataset) serves(spec *job.Spec, weights map[string]string, sent bool) e
 		first = "start.weights"
 	}
 	return Missing(spec.Explain(nn.Error{Path: first, Msg: weights[first] + " was not uploaded. " +
-		"A job that uses a dataset stored on the cluster (data.name) must upload its model files"}))
+		"A job that uses a dataset stored on the cluster (data.name) must upload its model files, " +
+		"unless they are on the Hugging Face Hub and the coordinators run with --download-models"}))
 }
 
 // filesWithin returns an error if a job names files that its dataset does not have.

@@ -1,11 +1,9 @@
 package intake
 
 import (
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
@@ -16,27 +14,16 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// withUpload rewrites a job that lists its files in a pb.Upload message, so that it matches what package client would
-// have sent for the same files. It marks categorical columns, and fixes each pretrained model at the commit that was
-// uploaded.
-func withUpload(reader job.Reader, spec *job.Spec, r *pb.SubmitRequest) (text []byte, overrides []string, err error) {
+// uploadOverrides returns the overrides for a job that lists its files in a pb.Upload message, so that it matches what
+// package client would have sent for the same files. They are the request's own, and one that marks categorical columns.
+func uploadOverrides(spec *job.Spec, r *pb.SubmitRequest) ([]string, error) {
 	if paths := pathsOf(spec); len(r.Upload.Files) == 0 && len(paths) > 0 {
-		return nil, nil, &MissingData{"the upload has no files, but the job needs " + suggest.Shortened(pathscope.RedactAll(paths)), paths}
+		return nil, &MissingData{"the upload has no files, but the job needs " + suggest.Shortened(pathscope.RedactAll(paths)), paths}
 	}
-	overrides = r.Overrides
 	if types := categoriesOverride(spec, r.Upload); types != "" {
-		overrides = append(slices.Clip(overrides), types)
-		if spec, err = reader.Decode(Request{Job: r}.fileName(), r.JobYaml, overrides); err != nil {
-			return nil, nil, err
-		}
+		return append(slices.Clip(r.Overrides), types), nil
 	}
-	if len(modelsOf(spec)) == 0 {
-		return r.JobYaml, overrides, nil
-	}
-	if spec, err = pinCommits(spec, r.Upload); err != nil {
-		return nil, nil, err
-	}
-	return spec.Text(), nil, nil
+	return r.Overrides, nil
 }
 
 // pathsOf returns the files, folders and models that a job refers to. It omits the files that come from a named dataset
@@ -79,12 +66,12 @@ func splitHubFile(path string) (ref hub.Ref, file string, ok bool) {
 	return ref, m[2], err == nil
 }
 
-// Abridged returns a copy of an upload with only the files that Read needs: the first file, the files of pretrained
-// models, and the files that list categorical columns.
+// Abridged returns a copy of an upload with only the files that Read needs: the first file, and the files that
+// list categorical columns.
 func Abridged(u *pb.Upload) *pb.Upload {
 	short := &pb.Upload{Root: u.Root}
 	for i, f := range u.Files {
-		if i == 0 || hub.IsRef(f.Path) || len(f.Categories) > 0 {
+		if i == 0 || len(f.Categories) > 0 {
 			short.Files = append(short.Files, f)
 		}
 	}
@@ -104,36 +91,14 @@ func Entries(u *pb.Upload) []blobstore.Entry {
 	return entries
 }
 
-// pinCommits returns the job with each model from the Hub pinned to the commit that was uploaded.
-func pinCommits(spec *job.Spec, u *pb.Upload) (*job.Spec, error) {
-	commits := map[string][]string{} // the uploaded commits of each repository
-	for _, f := range u.Files {
-		if ref, _, ok := splitHubFile(f.Path); ok && !slices.Contains(commits[ref.Repo], ref.Revision) {
-			commits[ref.Repo] = append(commits[ref.Repo], ref.Revision)
+// checkUploadedModels returns an error if a job's upload lacks one of its models from the Hub.
+func checkUploadedModels(spec *job.Spec) error {
+	for field, model := range spec.Models() {
+		if ref, err := hub.ParseRef(model); err == nil {
+			if _, err := hub.Uploaded(spec.Start.Scope, ref); err != nil {
+				return spec.Explain(nn.Error{Path: field, Msg: err.Error()})
+			}
 		}
 	}
-	var settings []job.Setting
-	models := modelsOf(spec)
-	for _, field := range slices.Sorted(maps.Keys(models)) {
-		if !hub.IsRef(models[field]) {
-			continue
-		}
-		ref, err := hub.ParseRef(models[field])
-		switch have := commits[ref.Repo]; {
-		case err != nil:
-		case len(have) == 0 || ref.Pinned() && !slices.Contains(have, ref.Revision):
-			err = fmt.Errorf("the model %s is not in the upload, and the cluster does not download models. "+
-				"Upload each of the model's files under a name such as hf://%s@COMMIT/config.json", ref, ref.Repo)
-		case ref.Pinned():
-		case len(have) > 1:
-			err = fmt.Errorf("the upload has several revisions (%s) of the model %s; "+
-				"choose one in the job, as in hf://%[2]s@COMMIT", strings.Join(have, " and "), ref.Repo)
-		default:
-			settings = append(settings, job.Setting{Path: field, Value: hub.Ref{Repo: ref.Repo, Revision: have[0]}.String()})
-		}
-		if err != nil {
-			return nil, spec.Explain(nn.Error{Path: field, Msg: err.Error()})
-		}
-	}
-	return spec.With(settings...)
+	return nil
 }

@@ -33,31 +33,3 @@ func TestCategoriesOfAnUpload(t *testing.T) {
 		}
 	}
 }
-
-func TestPinCommits(t *testing.T) {
-	a, b := "hf://o/m@"+strings.Repeat("a", 40), "hf://o/m@"+strings.Repeat("b", 40)
-	one := uploadOf(&pb.UploadFile{Path: a + "/config.json"}, &pb.UploadFile{Path: a + "/1_Pooling/config.json"})
-	two := uploadOf(&pb.UploadFile{Path: a + "/config.json"}, &pb.UploadFile{Path: b + "/config.json"})
-	for _, c := range []struct {
-		model  string
-		upload *pb.Upload
-		want   string // in the job or the error
-	}{
-		{"hf://o/m", one, a}, {"[pretrained: hf://o/m@v2]", one, a}, {"{auto: {text_encoder: hf://o/m}}", one, a}, {b, two, b},
-		{"hf://o/m", two, "several revisions"}, {b, one, "is not in the upload"}, {"hf://o/other", one, "is not in the upload"},
-	} {
-		spec, err := job.Decode("job.yaml", []byte("name: t\ndata: {format: csv, train: t.csv, target: y}\nmodel: "+c.model), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var got string
-		if spec, err = pinCommits(spec, c.upload); err != nil {
-			got = err.Error()
-		} else {
-			got = string(spec.Canonical())
-		}
-		if !strings.Contains(got, c.want) || (err == nil) != strings.HasPrefix(c.want, "hf://") {
-			t.Errorf("model %s: got %s, want %s", c.model, got, c.want)
-		}
-	}
-}

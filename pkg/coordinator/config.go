@@ -59,6 +59,10 @@ type Config struct {
 	// With 0, the store may fill the whole disk, but while it is larger than 100 GiB, old files that are no longer
 	// needed are evicted. A negative value has the same effect, and also rejects all uploads.
 	SentData int64
+	// DownloadModels lets the coordinator download the public models on the Hugging Face Hub that a job names but has
+	// not uploaded. They count against SentData. The coordinator uses the hub in HF_ENDPOINT, but never this machine's
+	// login or cache. It should be the same on all nodes.
+	DownloadModels bool
 	// SharedCache means that all workers share this coordinator's DataCache directory and read their training shards
 	// from it. The shards are then not copied into the blob store.
 	SharedCache bool
@@ -242,6 +246,9 @@ func (c Config) Validate() error {
 	}
 	if c.KeepRuns < cluster.MaxEnded {
 		bad("--keep-runs %d: must be at least %d", c.KeepRuns, cluster.MaxEnded)
+	}
+	if c.DownloadModels && c.SentData < 0 {
+		bad("--download-models needs space for uploads, but --sent-data 0 allows none: remove one of the two flags")
 	}
 	if c.Threads < 0 {
 		bad("--threads %d: must be 0 (all cores) or more", c.Threads)

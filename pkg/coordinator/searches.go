@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -49,6 +50,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	err = l.submissions.CheckListed(ctx, r.Job, func(ctx context.Context) (err error) {
 		baseline, err = s.c.checker.Check(ctx, r.Job)
 		if err == nil {
+			r.Job = cmp.Or(baseline.WithModels, r.Job) // All trials must use the same commits, even if the hub fails.
 			r.Job, baseline, err = s.withValidation(ctx, r.Job, baseline)
 		}
 		return err

@@ -23,7 +23,8 @@ func (c *Coordinator) newChecker() *jobcheck.Checker {
 		ID: conf.ID, Listen: conf.Listen, Advertise: conf.Advertise, Threads: conf.Threads, SubmitTimeout: conf.SubmitTimeout,
 		SharedCache: conf.SharedCache, BaseInPlace: conf.BaseInPlace, Cache: conf.preparedDir(), Parallel: conf.Children.Parallel,
 		Temporary: conf.BaseInPlace || conf.Siblings != nil, SelfTest: conf.selfTest, LocalFiles: c.filesFor,
-		Intake: c.intake, Files: c.files, State: c.fsm, Log: c.log, DialWorker: c.connTo, CanQueue: c.canQueue, Status: c.toStatus,
+		DownloadModels: conf.DownloadModels,
+		Intake:         c.intake, Files: c.files, State: c.fsm, Log: c.log, DialWorker: c.connTo, CanQueue: c.canQueue, Status: c.toStatus,
 		Workers: func() jobcheck.Workers {
 			if l := c.leading.Load(); l != nil {
 				return knownWorkers{l.sessions, l.surveyor}

@@ -2,12 +2,14 @@ package prepare
 
 import (
 	"context"
+	"io/fs"
 
 	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/profile"
 	"github.com/lockstep-ml/lockstep/internal/jobinput/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/models/pretrained"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -22,13 +24,16 @@ func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *pro
 	return resolve.Complete(ctx, spec, root)
 }
 
-// Downloads holds callbacks that report on downloads from the Hugging Face Hub. Either callback may be nil. The hub's
+// Downloads holds callbacks that report on downloads from the Hugging Face Hub. Each callback may be nil. The hub's
 // URL, the access token and the cache directory come from the standard environment variables, such as HF_HOME.
 type Downloads struct {
 	// Progress is called repeatedly while a file is downloaded. total is -1 if the file's size is unknown.
 	Progress func(file string, done, total int64)
 	// Notice receives messages for the user, for example about a fallback to the cached copy of a model.
 	Notice func(string)
+	// Open, if not nil, provides the models that a job on a coordinator has not uploaded. It returns the model's pinned
+	// reference and its files.
+	Open func(context.Context, hub.Ref) (hub.Ref, fs.FS, error)
 }
 
 // Pin downloads the pretrained models of a job. It returns the job with all settings filled in that follow from the

@@ -165,7 +165,7 @@ func (r *resolver) adoptStart(ctx context.Context) (*job.Spec, error) {
 // checkStartEncoders returns an error if the job names a different pretrained encoder than the start model was trained
 // with. The start weights would otherwise silently replace that encoder.
 func (r *resolver) checkStartEncoders(ctx context.Context, old *job.Spec) error {
-	p := newPinner(r.spec, r.root, Downloads{})
+	p := newPinner(r.spec, r.root, r.downloads)
 	for _, now := range r.spec.Pretrained {
 		i := slices.IndexFunc(old.Pretrained, func(then job.Pretrained) bool { return then.From == now.From })
 		if i < 0 {

@@ -1,6 +1,7 @@
 package resolve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,11 +38,7 @@ func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 	}
 	for field, model := range spec.Models() {
 		folder := hub.Locate(spec.Start.Scope, root, model)
-		base := ""
-		if i := slices.IndexFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Model == model }); i >= 0 {
-			base = spec.Pretrained[i].Base
-		}
-		names, err := modelFiles(hub.LocateAdapted(spec.Start.Scope, root, model, base), folder, true)
+		names, err := modelFiles(hub.LocateAdapted(spec.Start.Scope, root, model, baseOf(spec, model)), folder, true)
 		if err != nil {
 			return nil, spec.Explain(fieldError{field, fmt.Errorf("%s: %w", model, err)})
 		}
@@ -57,6 +54,42 @@ func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 		}
 	}
 	return all, nil
+}
+
+// baseOf returns the base model that a job names for one of its models, or "" if it names none.
+func baseOf(spec *job.Spec, model string) string {
+	if i := slices.IndexFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Model == model }); i >= 0 {
+		return spec.Pretrained[i].Base
+	}
+	return ""
+}
+
+// FetchModel opens every file that training reads of one of a job's models and of its base model, which downloads the
+// files that are not on this machine. It returns the paths of the files that are in local folders.
+func FetchModel(ctx context.Context, spec *job.Spec, root, model string, downloads Downloads) (local []string, err error) {
+	s, err := newPinner(spec, root, downloads).open(ctx, model, baseOf(spec, model))
+	if err != nil {
+		return nil, err
+	}
+	// Reject an unsupported model before its weights are downloaded.
+	kind, err := pretrained.KindOf(s.Config)
+	if err := cmp.Or(err, s.Check()); err != nil {
+		return nil, fmt.Errorf("%s: %w", model, err)
+	}
+
+	names, err := s.fetch(kind)
+	for ; s != nil; s = s.base {
+		folder, isLocal := s.own.(hub.Folder)
+		if !isLocal {
+			continue
+		}
+		for _, name := range names {
+			if _, err := fs.Stat(folder, name); err == nil {
+				local = append(local, filepath.Join(folder.Dir, name))
+			}
+		}
+	}
+	return local, err
 }
 
 // modelFiles returns the names of a pretrained model's files that training reads. The first argument holds all of the

@@ -27,6 +27,7 @@ import (
 type Downloads struct {
 	Progress func(file string, done, total int64)
 	Notice   func(string)
+	Open     func(context.Context, hub.Ref) (hub.Ref, fs.FS, error)
 }
 
 // pin downloads the job's pretrained models. For each, it writes the commit, checksum, configuration, output,
@@ -122,7 +123,8 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	// If the job already records this model's exact version and network, only its files need to be present.
 	if given.Network != nil {
 		p.chosen = append(p.chosen, given.Options)
-		return s.fetch(given.Network.Kind)
+		_, err := s.fetch(given.Network.Kind)
+		return err
 	}
 	if err := s.Check(); err != nil {
 		return fmt.Errorf("%s: %w", given.Model, err)
@@ -240,11 +242,8 @@ func (p *pinner) findOnHub(ctx context.Context, s *source) error {
 	switch {
 	case err != nil:
 		return err
-	case p.Start.Scope != nil && ref.Pinned():
-		return nil
 	case p.Start.Scope != nil:
-		return fmt.Errorf("the model %s was not uploaded with the job, and the cluster does not download models. "+
-			"Submit the job with `lockstep submit`, which uploads the model. In Go, call prepare.Pin first", s.name)
+		return p.findOnCluster(ctx, s, ref)
 	}
 	config := hub.ConfigFromEnv(os.Getenv)
 	config.Notice = p.downloads.Notice
@@ -262,10 +261,27 @@ func (p *pinner) findOnHub(ctx context.Context, s *source) error {
 	return err
 }
 
-// fetch downloads the model files that training reads, unless they are already on this machine.
-func (s *source) fetch(kind pretrained.Kind) error {
-	_, err := modelFiles(s.files, s.withTokenizer().own, kind != pretrained.ImageModel)
+// findOnCluster is like findOnHub, but for a job on a coordinator, which must not use this machine's login.
+func (p *pinner) findOnCluster(ctx context.Context, s *source, ref hub.Ref) error {
+	scope := p.Start.Scope
+	pinned, err := hub.Uploaded(scope, ref)
+	switch {
+	case err == nil:
+		s.files = hub.Locate(scope, p.Root, pinned.String())
+	case p.downloads.Open != nil && errors.Is(err, hub.ErrNotUploaded):
+		pinned, s.files, err = p.downloads.Open(ctx, ref)
+	case !scope.Sent() && ref.Pinned() && p.isFolder(hub.Locate(scope, p.Root, s.name).Dir):
+		// The job reads files in place, and may read the cache too, as in the temporary cluster of `lockstep train`.
+		return nil
+	}
+	s.name = pinned.String()
 	return err
+}
+
+// fetch downloads the model files that training reads, unless they are already on this machine.
+// It returns their names.
+func (s *source) fetch(kind pretrained.Kind) ([]string, error) {
+	return modelFiles(s.files, s.withTokenizer().own, kind != pretrained.ImageModel)
 }
 
 // hashWeights sets s.sha256 to the checksum of the weight files. It is the same digest that Folder.Weights returns.

@@ -152,6 +152,11 @@ func (r *resolver) draft() *draft.Draft { return &draft.Draft{Spec: r.spec} }
 // Complete turns a job with "model: auto" into an ordinary job with explicit layers. It also returns the inferred
 // column types if it has read a table, and otherwise nil.
 func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *profile.Table, error) {
+	return CompleteWith(ctx, spec, root, Downloads{})
+}
+
+// CompleteWith is like [Complete], and uses the given callbacks if it has to open a pretrained model.
+func CompleteWith(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (*job.Spec, *profile.Table, error) {
 	if defaults.Of(spec).Resolved {
 		return spec, nil, RefuseAllMachines(spec)
 	}
@@ -160,6 +165,7 @@ func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *pro
 
 	completing, _, _, _, _ := stages()
 	r := newResolver(spec, root)
+	r.downloads = downloads
 	if err := r.runEarly(ctx, completing); err != nil {
 		return nil, nil, err
 	}

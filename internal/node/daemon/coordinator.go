@@ -123,6 +123,7 @@ func (n *CoordinatorNode) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&conf.DataDir, "data-dir", "", "directory for the Raft log and the blob store with uploads, checkpoints and models (default: without --peers, one for each --id below ~/.lockstep/nodes)")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys; none for the role submit)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the blob store for uploads, shards, checkpoints and models, in GiB; the default grows up to the whole disk for files in use; 0 keeps the default but refuses uploads")
+	f.BoolVar(&conf.DownloadModels, "download-models", false, "download the public hf:// models that jobs name but do not upload; they count against --sent-data, and your own login is never used")
 	addDataCacheFlag(f, &conf.DataCache)
 	f.BoolVar(&conf.BaseInPlace, "base-in-place", false, "read frozen weights from the files that jobs name, and keep no copy; only for a temporary cluster on one machine")
 	f.BoolVar(&conf.SharedCache, "shared-cache", false, "all workers have the same --data-cache and read shards from there, so the blob store gets no copy")

@@ -76,7 +76,7 @@ func (s *Store) AdoptAll(ctx context.Context, files []File, path func(name strin
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return errors.Join(s.copyAll(ctx, s.Missing(missing), path), s.syncNames())
+	return errors.Join(s.CopyAll(ctx, s.Missing(missing), path), s.syncNames())
 }
 
 // makeRoomForLinks evicts files until the given files fit into the store's limit. They will be hard-linked, so they
@@ -95,7 +95,9 @@ func (s *Store) makeRoomForLinks(files []File) error {
 	return s.evictLocked(0, size, s.keep())
 }
 
-func (s *Store) copyAll(ctx context.Context, files []File, path func(name string) string) error {
+// CopyAll copies local files into the store if it lacks them, and fails with ErrDiffers if one does not match its hash.
+// The caller must protect the files with Hold.
+func (s *Store) CopyAll(ctx context.Context, files []File, path func(name string) string) error {
 	missing, err := s.expect(ctx, files)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -119,6 +120,7 @@ func (s *Store) Put(ctx context.Context, f File, r io.Reader) error {
 func (s *Store) writeAll(ctx context.Context, f File, r io.Reader) error {
 	buffer := make([]byte, min(f.Size, chunkBytes))
 	for offset := int64(0); ; offset += chunkBytes {
+		progress.Advance(ctx)
 		data := buffer[:min(f.Size-offset, chunkBytes)]
 		if err := readChunk(r, f, offset, data); err != nil {
 			return err

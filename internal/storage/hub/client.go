@@ -109,14 +109,21 @@ func (c *Client) offline() error {
 // The error matches fs.ErrNotExist only if the commit has no such file. It does not match if the file's existence is
 // unknown, for example when the client is offline and the file is not cached.
 func (s Snapshot) Fetch(ctx context.Context, name string) (string, error) {
-	if !localName(name) {
-		return "", fmt.Errorf("%s: the file name %q is not a path inside the model's folder", s.Ref(), name)
+	if err := s.checkName(name); err != nil {
+		return "", err
 	}
 	path := filepath.Join(s.Dir, name)
 	if err := s.fetch(ctx, name, path); err != nil {
 		return "", fmt.Errorf("%s: %s: %w", s.Ref(), name, err)
 	}
 	return path, nil
+}
+
+func (s Snapshot) checkName(name string) error {
+	if !localName(name) {
+		return fmt.Errorf("%s: the file name %q is not a path inside the model's folder", s.Ref(), name)
+	}
+	return nil
 }
 
 func (s Snapshot) fetch(ctx context.Context, name, path string) error {

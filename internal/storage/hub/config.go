@@ -3,6 +3,7 @@ package hub
 import (
 	"cmp"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -19,6 +20,7 @@ type Config struct {
 	Endpoint  string // Endpoint is the hub's URL. The default is https://huggingface.co.
 	Token     string // Token is an optional access token. It is sent only to Endpoint.
 	FromLogin bool   // FromLogin is true if Token comes from `hf auth login` rather than from HF_TOKEN.
+	Anonymous bool   // Anonymous is true if the user who asks for a model cannot supply a token.
 	Offline   bool   // Offline makes the client use only the cache and send no requests.
 
 	// Attempts is the number of consecutive failures without progress after which a download gives up. The default is
@@ -83,6 +85,24 @@ func ConfigFromEnv(getenv func(string) string) Config {
 		MetadataTimeout: seconds("HF_HUB_ETAG_TIMEOUT"),
 		StallTimeout:    seconds("HF_HUB_DOWNLOAD_TIMEOUT"),
 	}
+}
+
+// AnonymousConfig is the configuration for downloads on behalf of other users, with the given empty folder as the cache.
+// It takes the hub's address and the timeouts from the environment. It uses none of this machine's credentials, and not
+// its cache either, which may hold private models.
+func AnonymousConfig(getenv func(string) string, cache string) Config {
+	shared := map[string]string{"HF_HUB_CACHE": cache}
+	for _, name := range []string{"HF_ENDPOINT", "HF_HUB_OFFLINE", "TRANSFORMERS_OFFLINE", "HF_HUB_ETAG_TIMEOUT", "HF_HUB_DOWNLOAD_TIMEOUT"} {
+		shared[name] = getenv(name)
+	}
+	c := ConfigFromEnv(func(name string) string { return shared[name] })
+	c.Anonymous = true
+
+	if endpoint, err := url.Parse(c.Endpoint); err == nil {
+		endpoint.User = nil // net/http would log in with a name and password in the URL.
+		c.Endpoint = endpoint.String()
+	}
+	return c
 }
 
 // orTemporary returns the given cache directory, or a temporary one if that directory neither exists nor can be

@@ -46,25 +46,62 @@ func (s Snapshot) store(ctx context.Context, name, path string, meta metadata) e
 	return checkBlob(ctx, path) // The blob was downloaded for another commit, and may have been damaged since.
 }
 
-// download is the state of one blob's download. The caller must hold the blob's lock.
+// Destination receives the bytes of a download in order. It is truncated if the download has to start over, and is read
+// to verify the result.
+type Destination interface {
+	io.ReaderAt
+	io.WriterAt
+	Truncate(size int64) error
+}
+
+// Remote is a file on the hub that can be downloaded to a place other than the cache.
+type Remote struct {
+	// Checksum is the SHA-256 of the content for a large file, and git's object ID for a small one.
+	Checksum string
+	// Size is in bytes, or -1 if the hub does not report it.
+	Size int64
+
+	snapshot Snapshot
+	name     string
+}
+
+// Remote looks up one of the snapshot's files on the hub. As with [Snapshot.Fetch], the error matches fs.ErrNotExist
+// only if the commit has no such file.
+func (s Snapshot) Remote(ctx context.Context, name string) (Remote, error) {
+	if err := s.checkName(name); err != nil {
+		return Remote{}, err
+	}
+	meta, err := s.describe(ctx, name)
+	return Remote{meta.checksum, meta.size, s, name}, err
+}
+
+// CopyTo downloads the file into an empty destination, and verifies it.
+func (r Remote) CopyTo(ctx context.Context, to Destination) error {
+	d := download{Snapshot: r.snapshot, name: r.name, meta: metadata{checksum: r.Checksum, size: r.Size}, file: to}
+	return d.complete(ctx)
+}
+
+// download is the state of one file's download.
 type download struct {
 	Snapshot
 	name string
 	meta metadata
-	file *os.File
+	file Destination
 	done int64 // done is the number of bytes downloaded so far, which is the current length of the file.
 }
 
 // run downloads a blob, resuming from its .incomplete file if there is one. It verifies the result and renames it into
-// place.
+// place. The caller must hold the blob's lock.
 func (d *download) run(ctx context.Context, blob string) (err error) {
 	if err := os.MkdirAll(filepath.Dir(blob), 0o777); err != nil {
 		return err
 	}
-	if d.file, err = os.OpenFile(blob+".incomplete", os.O_RDWR|os.O_CREATE, 0o666); err != nil {
+	file, err := os.OpenFile(blob+".incomplete", os.O_RDWR|os.O_CREATE, 0o666)
+	if err != nil {
 		return err
 	}
-	if d.done, err = d.file.Seek(0, io.SeekEnd); err == nil {
+	d.file = file
+	if d.done, err = file.Seek(0, io.SeekEnd); err == nil {
 		err = d.complete(ctx)
 	}
 	if errors.Is(err, errChecksum) { // The bytes from an earlier run may be damaged, so try once more from the beginning.
@@ -72,13 +109,13 @@ func (d *download) run(ctx context.Context, blob string) (err error) {
 			err = d.complete(ctx)
 		}
 	}
-	if err = errors.Join(err, d.file.Sync(), d.file.Close()); err != nil {
+	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
 		if errors.Is(err, errChecksum) {
-			_ = os.Remove(d.file.Name()) // Ignore the error: the next run would discard the corrupt file too.
+			_ = os.Remove(file.Name()) // Ignore the error: the next run would discard the corrupt file too.
 		}
 		return err
 	}
-	return atomicfile.Rename(d.file.Name(), blob)
+	return atomicfile.Rename(file.Name(), blob)
 }
 
 func (d *download) reset() error {

@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
@@ -18,7 +21,37 @@ func (r Ref) Pinned() bool { return hashPattern.MatchString(r.Revision) }
 
 // UploadDir returns the directory in which a pinned model is placed within a job's upload. The path does not depend on
 // the location of the local cache.
-func (r Ref) UploadDir() string { return "/@@hub/" + r.Repo + "/" + r.Revision }
+func (r Ref) UploadDir() string {
+	return "/" + filekind.UploadedModels + "/" + r.Repo + "/" + r.Revision
+}
+
+// ErrNotUploaded means that a job's upload lacks a model. The user must upload it, or a coordinator must download it.
+var ErrNotUploaded = errors.New("is not in the upload")
+
+// Uploaded pins a reference to the commit of the model that is in a job's upload. A cluster does not ask the hub which
+// commit a branch refers to, so a branch or tag stands for the only commit that was uploaded.
+func Uploaded(scope *pathscope.Scope, ref Ref) (Ref, error) {
+	var commits []string
+	if scope.Sent() {
+		entries, _ := os.ReadDir(scope.Path("/", Ref{Repo: ref.Repo}.UploadDir())) // The folder is missing if there is no commit.
+		for _, e := range entries {
+			if hashPattern.MatchString(e.Name()) && (!ref.Pinned() || e.Name() == ref.Revision) {
+				commits = append(commits, e.Name())
+			}
+		}
+	}
+
+	switch len(commits) {
+	case 0:
+		return ref, fmt.Errorf("the model %s %w. Upload the model's files with the job, as `lockstep submit` does, under names such as "+
+			"hf://%s@COMMIT/config.json. Alternatively, the operator can let the coordinators download public models with --download-models",
+			ref, ErrNotUploaded, ref.Repo)
+	case 1:
+		return Ref{Repo: ref.Repo, Revision: commits[0]}, nil
+	}
+	return ref, fmt.Errorf("the upload has several revisions (%s) of the model %s; choose one in the job, as in hf://%[2]s@COMMIT",
+		strings.Join(commits, " and "), ref.Repo)
+}
 
 // Folder is an fs.FS with the files of a model that a job refers to.
 type Folder struct {
@@ -74,8 +107,13 @@ func (f Folder) paths(names []string) []string {
 
 // FS returns the files of the snapshot. Opening one downloads it, unless it is cached.
 func (s Snapshot) FS(ctx context.Context) fs.FS {
+	return Fetching(func(name string) (string, error) { return s.Fetch(ctx, name) })
+}
+
+// Fetching returns a file system that calls fetch for the local path of each file that is opened.
+func Fetching(fetch func(name string) (path string, err error)) fs.FS {
 	return openFunc(func(name string) (fs.File, error) {
-		path, err := s.Fetch(ctx, name)
+		path, err := fetch(name)
 		if err != nil {
 			return nil, err
 		}

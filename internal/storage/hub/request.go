@@ -183,6 +183,8 @@ func (c *Client) explanation(resp *http.Response) string {
 // tokenRemedy returns advice on how to get access to a model, depending on where the token came from.
 func (c *Client) tokenRemedy() string {
 	switch {
+	case c.cfg.Anonymous:
+		return "upload the model's files with the job, because the cluster downloads only public models"
 	case c.cfg.Token == "":
 		return "run `hf auth login`, or set HF_TOKEN to a token that has access"
 	case c.cfg.FromLogin:

@@ -2,8 +2,8 @@
 //
 // A check parses the job file strictly, fills in its defaults, encodes the training data as shards with a manifest, and
 // sizes the network's input and output for that data. All problems are reported together, with line and column. The
-// user's machine has already pinned any pretrained model to a specific commit, and the check fills in the defaults that
-// depend on the data, so workers receive a complete job.
+// check pins each pretrained model to the commit that was uploaded, and fills in the defaults that depend on the data,
+// so workers receive a complete job. If the operator allows it, models that were not uploaded are downloaded (models.go).
 //
 // The coordinator never parses what users send. Package intake does that work in a child process, with limits on its
 // memory and on its time without progress, so that bad input cannot harm the coordinator. This package locates the
@@ -68,6 +68,7 @@ type Config struct {
 	Threads                  int
 	SubmitTimeout            time.Duration
 	SharedCache, BaseInPlace bool
+	DownloadModels           bool
 
 	// Temporary means that the cluster lasts only as long as one command, whose data files stay in place meanwhile.
 	Temporary bool

@@ -38,6 +38,15 @@ func (c *Checker) Receive(ctx context.Context, r *pb.SubmitRequest) (*intake.Che
 // receiveRead validates a job and prepares its data, after Receive has parsed the job file. The argument head holds the
 // result of that parsing. The request must not contain an Upload message.
 func (c *Checker) receiveRead(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
+	// A client that sends digests has the models itself, and uploads them if the cluster lacks them.
+	if c.DownloadModels && len(head.Weights) > 0 && (len(r.FileDigests) == 0 || blobstore.IsID(r.DataRoot)) {
+		return c.receiveWithModels(ctx, r, head)
+	}
+	return c.receiveFiles(ctx, r, head)
+}
+
+// receiveFiles is like receiveRead, but downloads nothing.
+func (c *Checker) receiveFiles(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
 	switch {
 	case head.Dataset != "":
 		return c.receiveNamed(ctx, r, head)

@@ -28,7 +28,7 @@ func (c *Checker) receiveUpload(ctx context.Context, r *pb.SubmitRequest) (*inta
 		return nil, err
 	}
 
-	listed.Upload, listed.JobYaml, listed.Overrides = nil, head.Text, head.Overrides
+	listed.Upload, listed.Overrides = nil, head.Overrides
 	if listed.DataRoot, err = c.Files.PutList(ctx, cmp.Or(upload.Root, "/"), upload); err != nil {
 		return nil, err
 	}

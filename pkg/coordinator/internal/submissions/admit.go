@@ -50,10 +50,10 @@ func (a *admission) checkUserLimits(ctx context.Context) (*pb.SubmitResponse, er
 // queueUnlisted prepares and queues a job without first storing a submission for it in the replicated state. It does so
 // in two cases, and otherwise passes the request on to the next stage:
 //   - No submission can be stored for the request.
-//   - The job's initial weights were not uploaded, so validation is about to reject the job anyway.
+//   - The job's initial weights were not uploaded and cannot be downloaded, so validation is about to reject the job anyway.
 func (a *admission) queueUnlisted(ctx context.Context) (*pb.SubmitResponse, error) {
 	lacksWeights := a.entry != nil && a.entry.Upload == "" && a.head.Dataset != "" && len(a.head.Weights) > 0
-	if a.entry != nil && !lacksWeights {
+	if a.entry != nil && (!lacksWeights || a.Checker.DownloadModels) {
 		return nil, nil
 	}
 	return a.queue(ctx, a.request, "", nil)

@@ -109,6 +109,14 @@ func (s *uploadsServer) Describe(ctx context.Context, r *pb.DescribeUploadReques
 	}
 	defer tree.Close() // Ignore the error: any leftover files are removed when the coordinator next starts.
 
+	if s.Checker.DownloadModels {
+		var d *intake.Downloader
+		if ctx, d, err = intake.NewDownloader(ctx, s.Files.Blobs); err != nil {
+			return nil, s.Status(err)
+		}
+		defer d.Close()
+	}
+
 	r.Upload = nil // Do not pass the file list to the child process, because it may have millions of entries.
 	defer s.Files.Preparing()()
 	found, err := s.Intake.Describe(ctx, intake.Request{Describe: r, Files: intake.Files{Tree: tree.Dir(), List: tree.List},
