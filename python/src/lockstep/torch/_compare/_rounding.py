@@ -31,25 +31,26 @@ _PRODUCTS_AND_SUMS = ("mm", "addmm", "bmm", "sum", "mean", "_softmax_backward_da
 
 def variants(
     step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str], level: float = 0.5
-) -> Iterator[Iterable[Reference]]:
-    """Yield groups of steps that differ from the reference only by rounding. Each is computed when it is needed.
+) -> Iterator[Iterable[tuple[Reference, float]]]:
+    """Yield groups of steps that differ from the reference only by rounding, each with a factor for its distance.
 
-    Rounding explains the smallest distance within a group. A nudge flips a certain ReLU in only one direction, and that accident
-    must not make room for a mistake.
+    Each is computed when it is needed. Rounding explains the smallest distance within a group, because a ReLU that a nudge happens
+    to flip must not make room for a mistake. A ResNet flips some in both directions. A smaller nudge rarely does, whereas the errors
+    that a deep network amplifies shrink only in proportion.
     """
     with _OtherSums():
         summed = reference(step, batch, tensors, level)
-    yield [summed]
+    yield [(summed, 1)]
 
     del summed
-    yield (nudged(step, batch, tensors, trained, sign, level) for sign in (1, -1))  # deep networks amplify rounding errors
+    yield ((nudged(step, batch, tensors, trained, size, level), 1 / abs(size)) for size in (1, -1, 0.1, -0.1))
 
 
 def nudged(
-    step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str], sign: int, level: float = 0.5
+    step: Step, batch: Sequence[Tensor], tensors: Mapping[str, Tensor], trained: Sequence[str], size: float, level: float = 0.5
 ) -> Reference:
-    """Return the step after a change of the last digits of some weights."""
-    with _moved(tensors, trained, sign * _NUDGE, seed=0):
+    """Return the step after a change of the last digits of some weights, by size times _NUDGE."""
+    with _moved(tensors, trained, size * _NUDGE, seed=0):
         return reference(step, batch, tensors, level)
 
 

@@ -141,7 +141,7 @@ def _sizes(want: Reference) -> dict[str, float]:
 def _unexplained(
     errors: Mapping[str, float],
     want: Reference,
-    others: Iterator[Iterable[Reference]],
+    others: Iterator[Iterable[tuple[Reference, float]]],
     deviations: Deviations,
     tensors: Mapping[str, Tensor],
     trained: Sequence[str],
@@ -151,8 +151,8 @@ def _unexplained(
     largest = max(sizes[name] for name in trained)
     allowed = {name: _TOLERANCE * sizes[name] + _FLOOR * largest for name in errors}
     while not all(errors[name] <= allowed[name] for name in errors) and (group := next(others, None)):
-        moves = [_distances(other.loss, other.tensors.items(), want) for other in group]
-        allowed = {name: max(bound, 3 * min(moved[name] for moved in moves)) for name, bound in allowed.items()}
+        moves = [(_distances(other.loss, other.tensors.items(), want), factor) for other, factor in group]
+        allowed = {name: max(bound, 3 * min(factor * moved[name] for moved, factor in moves)) for name, bound in allowed.items()}
 
     wrong = [name for name in errors if not errors[name] <= allowed[name]]
     if wrong and all(name in trained and math.isfinite(errors[name]) for name in wrong):  # a flip changes only gradients
