@@ -34,8 +34,8 @@ type Downloader struct {
 	Files []blobstore.Entry
 	// Notes holds messages for the user.
 	Notes []string
-	// Err is the first failure. Unlike the error that comes back from the child process, it keeps its type.
-	Err       error
+
+	err       error                   // the first failure, which answers all later questions
 	snapshots map[string]hub.Snapshot // keyed by the model's name, both as it was asked for and with its commit
 	paths     map[string]string       // the local path of each of Files, keyed by its path in an upload
 	releases  []func()
@@ -68,6 +68,18 @@ func (d *Downloader) Close() {
 	_ = os.RemoveAll(d.cache) // Ignore the error: the folder holds only a few tiny files.
 }
 
+// Fault returns the error of a download that failed because of the hub or the blob store, and not because of the job.
+// Unlike the error that comes back from the child process, it matches hub.ErrUnavailable or blobstore.ErrFull.
+func (d *Downloader) Fault() error {
+	if errors.Is(d.err, hub.ErrUnavailable) || errors.Is(d.err, blobstore.ErrFull) {
+		return d.err
+	}
+	return nil
+}
+
+// Err returns the first failure of any kind. A child process may have ignored it, if the file is optional.
+func (d *Downloader) Err() error { return d.err }
+
 // openInParent implements resolve.Downloads.Open in a child process, by asking the parent's Downloader.
 //
 // A question is the name of a model, and its answer is the commit. If a zero byte and the name of a file follow, the
@@ -89,21 +101,31 @@ func (d *Downloader) answer(ctx context.Context, question []byte) ([]byte, error
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	defer progress.Advance(ctx)
-	if d.Err != nil {
-		return nil, d.Err
+	if d.err != nil {
+		return nil, d.err
 	}
 
-	model, name, wantsFile := strings.Cut(string(question), "\x00")
+	text, err := d.lookUp(ctx, string(question))
+	// A child process that was killed to free memory runs again, and must then be able to repeat its question.
+	if ctx.Err() == nil {
+		d.err = err
+	}
+	return []byte(text), err
+}
+
+// lookUp returns the commit or the local path that a question asks for.
+func (d *Downloader) lookUp(ctx context.Context, question string) (string, error) {
+	model, name, wantsFile := strings.Cut(question, "\x00")
 	snapshot, err := d.resolve(ctx, model)
 	if err != nil || !wantsFile {
-		d.Err = err
-		return []byte(snapshot.Commit), err
+		return snapshot.Commit, err
 	}
+
 	path, err := d.fetch(ctx, snapshot, name)
 	if err != nil {
-		d.Err = fmt.Errorf("%s: %s: %w", model, name, err)
+		return "", fmt.Errorf("%s: %s: %w", model, name, err)
 	}
-	return []byte(path), d.Err
+	return path, nil
 }
 
 // resolve pins a model to a commit. It does so only once, because the branch may move during the download.
@@ -116,7 +138,9 @@ func (d *Downloader) resolve(ctx context.Context, model string) (hub.Snapshot, e
 		return hub.Snapshot{}, err
 	}
 	s, err := d.client.Resolve(ctx, ref)
-	d.snapshots[model], d.snapshots[s.Ref().String()] = s, s
+	if err == nil {
+		d.snapshots[model], d.snapshots[s.Ref().String()] = s, s
+	}
 	return s, err
 }
 

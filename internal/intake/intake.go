@@ -94,13 +94,14 @@ type Intake struct {
 	log         *zap.Logger
 	quick, long *child.Runner
 	checks      *child.Runner // runs Check, whose callers are scheduled by a Queue
+	lookups     *child.Runner // runs LacksModels, which must not wait for the downloads of other jobs
 	downloads   *child.Runner // runs FetchModels, which may wait for the network for hours
 }
 
 // New returns an Intake that kills a child process when it has made no progress for the stall duration.
 func New(kinds nn.Kinds, children child.Config, stall time.Duration, log *zap.Logger) *Intake {
 	runner := child.NewRunner(children, stall)
-	return &Intake{job.Reader{Kinds: kinds}, log, runner, runner.Sibling(), runner.Sibling(), runner.Sibling()}
+	return &Intake{job.Reader{Kinds: kinds}, log, runner, runner.Sibling(), runner.Sibling(), runner.Sibling(), runner.Sibling()}
 }
 
 // Tasks returns the child tasks that a coordinator program must pass to child.Serve, given its custom layer kinds.
@@ -108,7 +109,7 @@ func Tasks(kinds nn.Kinds) []child.Handler {
 	reader := job.Reader{Kinds: kinds}
 	return []child.Handler{readStep().task(reader), compareStep().task(reader), checkStep().task(reader), searchStep().task(reader), baselineStep().task(reader),
 		sameSettingsStep().task(reader), repeatsStep().task(reader), unsearchedStep().task(reader), locateTask(reader), remakeTask(reader), shardBytesStep().task(reader), describeStep().task(reader),
-		fetchModelsStep().task(reader)}
+		lacksModelsStep().task(reader), fetchModelsStep().task(reader)}
 }
 
 // step is one of the operations on a submitted job, such as Read or Check, in a form that can run in a child process.

@@ -50,7 +50,7 @@ func serveHub(t *testing.T) *watchedHub {
 	if err := os.CopyFS(adapter, os.DirFS("../../internal/models/pretrained/testdata/adapters/pooler")); err != nil {
 		t.Fatal(err)
 	}
-	hubtest.Serve(t, map[string]string{"tiny/bert": h.bert, "tiny/adapter": adapter})
+	hubtest.Serve(t, map[string]string{"tiny/bert": h.bert, "tiny/adapter": adapter, "tiny/empty": t.TempDir()})
 	mock, _ := url.Parse(os.Getenv("HF_ENDPOINT"))
 	proxy := httputil.NewSingleHostReverseProxy(mock)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -120,6 +120,37 @@ func TestDownloadsCountAgainstTheLimit(t *testing.T) {
 	}
 	if requests := h.take(); slices.Contains(requests, "GET model.safetensors") {
 		t.Errorf("the weights were downloaded although they do not fit: %q", requests)
+	}
+}
+
+// textFolders uploads texts in one subfolder for each class.
+func textFolders(g *group) *pb.Upload {
+	upload := uploadOf()
+	for _, name := range []string{"mail/ham/1.txt", "mail/ham/2.txt", "mail/spam/1.txt", "mail/spam/2.txt"} {
+		g.sendContent("c1", name)
+		upload.Files = append(upload.Files, uploadFile(name, name))
+	}
+	return upload
+}
+
+func TestOutageOfTheHubIsNotTheJobsFault(t *testing.T) {
+	serveHub(t)
+	down := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "3600") // This is too long to wait for, so the first attempt is the last.
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}))
+	t.Cleanup(down.Close)
+	t.Setenv("HF_ENDPOINT", down.URL)
+	g, c := hubGroup(t, func(c *Config) { c.DownloadModels = true })
+
+	failures := map[string]error{}
+	_, failures["an upload"] = c.checker.Check(g.ctx(), textsRequest())
+	_, failures["local files"] = c.checker.Check(g.ctx(), textsInPlace(t))
+	_, failures["Describe"] = pb.NewUploadsClient(g.dial("c1")).Describe(g.ctx(), &pb.DescribeUploadRequest{Upload: textFolders(g), Model: "hf://tiny/bert"})
+	for name, err := range failures {
+		if status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "cannot download hf://tiny/bert") {
+			t.Errorf("%s: got %v, want FailedPrecondition with the model's name", name, err)
+		}
 	}
 }
 
@@ -196,6 +227,13 @@ func TestCoordinatorDownloadsModels(t *testing.T) {
 		}
 	})
 
+	t.Run("a repository without a model is not blamed on the upload", func(t *testing.T) {
+		_, err := c.checker.Check(g.ctx(), textsRequest("model=hf://tiny/empty"))
+		if status.Code(err) != codes.InvalidArgument || strings.Contains(err.Error(), "--download-models") {
+			t.Errorf("got %v, want the reason why the model cannot be read", err)
+		}
+	})
+
 	t.Run("the operator's cache stays closed", func(t *testing.T) {
 		for _, model := range []string{"model=hf://private/bert", "model=hf://private/bert@" + hubtest.Commit} {
 			for _, r := range []*pb.SubmitRequest{textsRequest(model), textsInPlace(t, model)} {
@@ -219,12 +257,7 @@ func TestCoordinatorDownloadsModels(t *testing.T) {
 	})
 
 	t.Run("Describe learns that the model classifies", func(t *testing.T) {
-		upload := uploadOf()
-		for _, name := range []string{"mail/ham/1.txt", "mail/ham/2.txt", "mail/spam/1.txt", "mail/spam/2.txt"} {
-			g.sendContent("c1", name)
-			upload.Files = append(upload.Files, uploadFile(name, name))
-		}
-		found, err := pb.NewUploadsClient(g.dial("c1")).Describe(g.ctx(), &pb.DescribeUploadRequest{Upload: upload, Model: "hf://tiny/bert"})
+		found, err := pb.NewUploadsClient(g.dial("c1")).Describe(g.ctx(), &pb.DescribeUploadRequest{Upload: textFolders(g), Model: "hf://tiny/bert"})
 		if err != nil || found.Splits[0].Records != 4 {
 			t.Errorf("got %v and %v, want four texts with classes", found, err)
 		}

@@ -40,6 +40,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/perf/survey"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/encoders"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
@@ -179,6 +180,10 @@ func Refusal(err error) error {
 	}
 	if errors.Is(err, blobstore.ErrFull) {
 		return status.Error(codes.ResourceExhausted, err.Error())
+	}
+	// The code is not Unavailable, which would make clients repeat the request for as long as the outage lasts.
+	if errors.Is(err, hub.ErrUnavailable) {
+		return status.Errorf(codes.FailedPrecondition, "the coordinator cannot download %v. Try again later, or upload the model's files with the job", err)
 	}
 	if errors.Is(err, child.ErrStart) {
 		return status.Error(codes.Internal, "the coordinator cannot check jobs: "+err.Error())

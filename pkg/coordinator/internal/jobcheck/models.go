@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
@@ -25,14 +26,11 @@ func (c *Checker) receiveWithModels(ctx context.Context, r *pb.SubmitRequest, he
 	defer d.Close()
 
 	list, err := c.fetchModels(downloading, r)
-	switch {
-	case errors.Is(d.Err, blobstore.ErrFull):
-		return nil, d.Err
-	case d.Err == nil && len(d.Files) == 0:
-		// The job needs nothing from the hub. If it has a fault, the validation reports that better.
+	if err := cmp.Or(d.Fault(), err, d.Err()); err != nil {
+		return nil, err
+	}
+	if list == nil {
 		return c.receiveFiles(ctx, r, head)
-	case err != nil || d.Err != nil:
-		return nil, cmp.Or(err, d.Err)
 	}
 
 	added := d.Files
@@ -62,10 +60,13 @@ func (c *Checker) receiveWithModels(ctx context.Context, r *pb.SubmitRequest, he
 }
 
 // fetchModels calls [intake.Intake.FetchModels], and returns the job's other files. These are the files of its upload,
-// or else the files that it reads on this machine.
+// or else the files that it reads on this machine. The list is nil if the job needs nothing from the hub.
 func (c *Checker) fetchModels(ctx context.Context, r *pb.SubmitRequest) (*blobstore.List, error) {
 	request := intake.Request{Job: proto.CloneOf(r), Files: c.LocalFiles(auth.UserOf(ctx).Role), Cache: c.Cache, Threads: c.Threads}
 	if !blobstore.IsID(r.DataRoot) {
+		if lacks, err := c.Intake.LacksModels(ctx, request); err != nil || !lacks {
+			return nil, err
+		}
 		local, err := c.Intake.FetchModels(ctx, request)
 		return &blobstore.List{Root: cmp.Or(r.DataRoot, "/"), Files: local}, err
 	}
@@ -81,7 +82,12 @@ func (c *Checker) fetchModels(ctx context.Context, r *pb.SubmitRequest) (*blobst
 	defer tree.Close() // Ignore the error: the tree contains only links to the files.
 
 	request.Job.DataRoot, request.Files = tree.Root, intake.Files{Tree: tree.Dir()}
-	if _, err := c.Intake.FetchModels(ctx, request); err != nil {
+	if lacks, err := c.Intake.LacksModels(ctx, request); err != nil || !lacks {
+		return nil, err
+	}
+	if _, err := c.Intake.FetchModels(ctx, request); errors.Is(err, child.ErrStart) {
+		return nil, err
+	} else if err != nil {
 		return nil, errors.New(tree.Local(err.Error()))
 	}
 	return c.Files.Blobs.FetchList(ctx, r.DataRoot, nil, 0)

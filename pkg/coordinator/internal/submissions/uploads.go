@@ -109,8 +109,8 @@ func (s *uploadsServer) Describe(ctx context.Context, r *pb.DescribeUploadReques
 	}
 	defer tree.Close() // Ignore the error: any leftover files are removed when the coordinator next starts.
 
+	var d *intake.Downloader
 	if s.Checker.DownloadModels {
-		var d *intake.Downloader
 		if ctx, d, err = intake.NewDownloader(ctx, s.Files.Blobs); err != nil {
 			return nil, s.Status(err)
 		}
@@ -121,6 +121,10 @@ func (s *uploadsServer) Describe(ctx context.Context, r *pb.DescribeUploadReques
 	defer s.Files.Preparing()()
 	found, err := s.Intake.Describe(ctx, intake.Request{Describe: r, Files: intake.Files{Tree: tree.Dir(), List: tree.List},
 		Cache: s.Checker.Cache, Threads: s.Checker.Threads})
+	// Without its model, the same request could get a different answer, such as a corpus instead of texts with classes.
+	if d != nil && d.Fault() != nil {
+		return nil, jobcheck.Refusal(d.Fault())
+	}
 	if err != nil && s.Files.Blobs.VerifyList(ctx, id) {
 		return nil, jobcheck.Refusal(filestore.ErrDamaged)
 	}
