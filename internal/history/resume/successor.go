@@ -100,7 +100,7 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 		return err
 	}
 	spec := earlier.Spec()
-	if err := otherFields(spec, next.Spec); err != nil {
+	if err := prepare.CheckEditedFields(spec, next.Spec); err != nil {
 		return err
 	}
 	old, err := prepare.FitOutline(earlier, n.Root, manifestsOf(next))
@@ -108,7 +108,7 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 		err = collect()
 	}
 	if err == nil {
-		err = sameSteps(old, next, t.at, n.Reader.Kinds.Recipes)
+		err = prepare.CheckEditedSteps(old, next, t.at, n.Reader.Kinds.Recipes)
 	}
 	if err != nil {
 		return err

@@ -1,11 +1,10 @@
-package resume
+package prepare
 
 import (
 	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/jobs/prepare"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -16,28 +15,28 @@ import (
 // compared after their defaults are resolved, so a default that depends on an edited field counts as a change too.
 // Changing any field that is not listed below would alter the steps that are already done.
 
-// remainingStepFields lists the job fields whose change might affect only the remaining steps. sameSteps decides
-// whether a particular change does.
-func remainingStepFields() []string {
+// RemainingStepFields lists the job fields whose change might affect only the remaining steps. CheckEditedSteps
+// decides whether a particular change does.
+func RemainingStepFields() []string {
 	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate", "calibrate_start", "tune_thresholds", "score_answers"}
 }
 
-// otherFields returns an error if two jobs differ in a field that affects every training step. Such a change would
-// alter the steps that are already done, so the new job cannot resume from the old job's checkpoint.
-func otherFields(old, next *job.Spec) error {
+// CheckEditedFields returns an error if two jobs differ in a field that affects every training step. Such a change
+// would alter the steps that are already done, so the new job cannot resume from the old job's checkpoint.
+func CheckEditedFields(old, next *job.Spec) error {
 	for _, field := range resolve.ChangedFields(old, next) {
-		if !slices.Contains(remainingStepFields(), field) {
+		if !slices.Contains(RemainingStepFields(), field) {
 			return fmt.Errorf("the finished steps were computed with another value of %s", field)
 		}
 	}
 	return nil
 }
 
-// sameSteps returns an error unless the new job would reach exactly the same state as the old job at the checkpoint's
-// epoch and step. Both jobs must have the same data, and must have passed otherFields.
+// CheckEditedSteps returns an error unless the new job would reach exactly the same state as the old job at the
+// checkpoint's epoch and step. Both jobs must have the same data, and must have passed CheckEditedFields.
 //
 // A custom training recipe can read any field of the job, so no change is accepted for such a job.
-func sameSteps(old, next *prepare.Job, at checkpoint.Cursor, custom []nn.RecipeKind) error {
+func CheckEditedSteps(old, next *Job, at checkpoint.Cursor, custom []nn.RecipeKind) error {
 	changed := resolve.ChangedFields(old.Spec, next.Spec)
 	perEpoch := old.StepsPerEpoch()
 	done := at.Epoch*perEpoch + at.Step
