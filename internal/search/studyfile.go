@@ -42,6 +42,8 @@ type Origin struct {
 	// in files of releases up to 0.12.
 	Asked    string `json:"asked,omitempty"`
 	Resolved string `json:"resolved,omitempty"`
+	// Digest tells apart the searches that start from one job file. It is empty in files of releases up to 0.12.
+	Digest string `json:"digest,omitempty"`
 }
 
 // ErrOther means that the study file belongs to a different search. The user must choose another file, or remove this

@@ -157,6 +157,7 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 	}
 
 	base := strings.TrimSuffix(t.File.Path, filepath.Ext(t.File.Path))
+	t.DefaultStudy = t.StudyFile == ""
 	t.StudyFile = cmp.Or(t.StudyFile, base+".study.json")
 	if t.Out == "" {
 		t.Out, t.Origin = base+".best.yaml", &outfile.Origin{Source: t.File.Path}

@@ -31,6 +31,13 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	if t.StudyFile != "" {
+		lease, err := t.claimStudy()
+		if err != nil {
+			return nil, err
+		}
+		defer lease.Close() // Ignore the error: the next search takes over the lease of a process that has exited.
+	}
 	// If the job cannot be resolved, the trials report the error, unless they read other files.
 	if j, err := t.given.Resolve(ctx); err == nil {
 		t.job.Resolved = j.Spec
@@ -97,6 +104,7 @@ func (t *Tuning) report(trial search.Trial) {
 func (t *Tuning) runStudy(ctx context.Context) (report *search.Report, err error) {
 	s := t.job.Study(t.Plan, t.Parallel)
 	s.Origin, s.KeepsStored = t.origin, t.keepsStored
+	s.Origin.Digest = t.digest()
 	s.Origin.Validated = !t.job.Resolved.Data.Validation.IsZero()
 	if baseline, err := t.job.Resolved.Resolved(); err == nil {
 		s.Origin.Resolved = pathscope.Redact(string(baseline.Text()))

@@ -48,6 +48,8 @@ type Tuning struct {
 	Runs      runlog.Folder
 	StudyFile string          // StudyFile, if not empty, stores the finished trials so that the search can be resumed.
 	Observe   runner.Observer // Observe, if not nil, receives the progress of the trials. It is called concurrently.
+	// DefaultStudy means that the user has not chosen StudyFile, so Run may choose another name if that one is taken.
+	DefaultStudy bool
 	// Detach makes Run return as soon as a running cluster has accepted the search.
 	Detach bool
 	// Attended is true if a search on a running cluster should be cancelled when the context is. Otherwise the search
