@@ -61,6 +61,9 @@ equal_tensors, tensors, settings, only_spelling, notes.`,
 			bar := jobview.NewProgress(r, cmd.ErrOrStderr())
 			v.On.Remote, v.On.ChooseWorkers = cmd.Flags().Changed("coordinators"), v.On.Local.Workers == 0
 			v.On.Log, v.Observe = cmd.ErrOrStderr(), bar.Update
+			if err := useLaunch(cmd, &v.On); err != nil {
+				return err
+			}
 			result, err := v.Run(cmd.Context(), file, p)
 			bar.Close()
 			if err != nil {

@@ -205,6 +205,9 @@ func (v *Verification) retrain(ctx context.Context, j *prepare.Job, use func(*mo
 	} else if len(v.Labels) > 0 {
 		request.Overrides = []string{"workers.labels=" + strconv.Quote(strings.Join(v.Labels, ","))}
 	}
+	if v.On.Launch != nil { // Continue the retraining if an earlier launch was interrupted.
+		v.On.Attach = runner.AttachCancelled
+	}
 	err = v.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
 		if err := v.checkLabels(ctx, c); err != nil {
 			return err
@@ -217,7 +220,11 @@ func (v *Verification) retrain(ctx context.Context, j *prepare.Job, use func(*mo
 		if err = cmp.Or(err, runner.Outcome(ended)); err != nil {
 			return err
 		}
-		return outfile.Download(ctx, c.Client, answer.GetJobId(), path)
+		if err := outfile.Download(ctx, c.Client, answer.GetJobId(), path); err != nil || v.On.Launch == nil {
+			return err
+		}
+		// Delete the job, so that `lockstep run` does not save its model, and the next verification trains again.
+		return c.Delete(ctx, answer.GetJobId())
 	})
 	if err != nil {
 		return err
