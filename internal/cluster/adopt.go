@@ -32,7 +32,7 @@ func (j *Job) Portable() *Job {
 	}
 
 	out.end(Command{At: j.EndedAt}, Cancelled, "interrupted")
-	out.Reached = Cursor{}
+	out.Reached, out.Error = Cursor{}, ""
 	if k := j.stored(); k != nil {
 		out.Checkpoints = []Checkpoint{{Cursor: k.Cursor, SHA256: k.SHA256, Bytes: k.Bytes, Since: k.Since, Complete: true, Stored: true}}
 		out.Reached = k.Cursor
@@ -40,13 +40,28 @@ func (j *Job) Portable() *Job {
 	return &out
 }
 
+// WithSettings is like Portable, for an unfinished job that o continues with other settings, such as more epochs. The job
+// must have a stored checkpoint, which the given file replaces. The result forgets everything that happened after that
+// checkpoint, because the new settings may lead to other results.
+func (j *Job) WithSettings(o *Submit, checkpoint Blob) *Job {
+	out := j.Portable()
+	out.Checkpoints[0].SHA256, out.Cursor = checkpoint.SHA256, out.Reached
+	out.History = j.History[:len(j.History)-len(Since(j.History, int(out.Cursor.Epoch)))]
+	out.Provenance.Fallbacks, out.Provenance.VerifyAll = nil, o.VerifyAll
+
+	out.Settings, out.Epochs, out.MinLevel = o.Settings, o.Epochs, o.MinLevel
+	out.Cost, out.Verifies = o.Cost, o.Verifies
+	return out
+}
+
 // SavedSteps returns the number of steps that another cluster would not have to repeat if it adopted the job. A job that
-// has succeeded counts as one step beyond its last checkpoint.
+// has succeeded counts as one step beyond its last checkpoint. The checkpoint of a failed job counts like any other,
+// because the cause of the failure may have passed.
 func (j *Job) SavedSteps() int64 {
 	switch k := j.stored(); {
 	case j.Phase == Succeeded && !j.LacksModel():
 		return j.globalStep(Cursor{Epoch: int32(j.Epochs)}) + 1
-	case j.Phase == Succeeded || j.Phase == Failed || k == nil:
+	case j.Phase == Succeeded || k == nil:
 		return 0
 	default:
 		return j.globalStep(k.Cursor)
@@ -64,10 +79,9 @@ func (j *Job) Identity() string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))
 }
 
-// SameData reports whether an existing job and a newly submitted job have the same name, dataset, data manifests and
-// number of lanes (slices of the global batch).
+// SameData reports whether an existing job and a newly submitted job have the same name, dataset and data manifests.
 func (o *Submit) SameData(j *Job) bool {
-	return j.Name == o.Name && j.Data == o.Data && j.Lanes == o.Lanes &&
+	return j.Name == o.Name && j.Data == o.Data &&
 		slices.EqualFunc(o.TextFields(), j.TextFields(), func(a, b TextField) bool {
 			return a.Inline == &o.Spec || a.Inline == &o.About || a.Blob() == b.Blob()
 		})

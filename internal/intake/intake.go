@@ -109,7 +109,7 @@ func Tasks(kinds nn.Kinds) []child.Handler {
 	reader := job.Reader{Kinds: kinds}
 	return []child.Handler{readStep().task(reader), compareStep().task(reader), checkStep().task(reader), searchStep().task(reader), baselineStep().task(reader),
 		sameSettingsStep().task(reader), repeatsStep().task(reader), unsearchedStep().task(reader), locateTask(reader), remakeTask(reader), shardBytesStep().task(reader), describeStep().task(reader),
-		lacksModelsStep().task(reader), fetchModelsStep().task(reader)}
+		lacksModelsStep().task(reader), fetchModelsStep().task(reader), relateTask(reader)}
 }
 
 // step is one of the operations on a submitted job, such as Read or Check, in a form that can run in a child process.

@@ -2,6 +2,7 @@ package intake
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -20,20 +21,19 @@ func (in *Intake) SameSettings(ctx context.Context, r Request) (bool, error) {
 
 func sameSettingsStep() step[bool] {
 	return step[bool]{"same-settings", func(_ context.Context, reader job.Reader, r Request) (bool, error) {
-		var normal [2][]byte
-		for i, text := range [][]byte{r.Job.JobYaml, r.Resolved} {
-			resolved, err := reader.DecodeResolved(r.fileName(), text)
-			if err != nil {
-				return false, err
-			}
-			spec, err := resolve.OnAnyWorkers(resolved.Spec())
-			if err != nil {
-				return false, err
-			}
-			normal[i] = resolve.Comparable(spec).Canonical()
+		a, errA := reader.DecodeResolved(r.fileName(), r.Job.JobYaml)
+		b, errB := reader.DecodeResolved(r.fileName(), r.Resolved)
+		if err := cmp.Or(errA, errB); err != nil {
+			return false, err
 		}
-		return bytes.Equal(normal[0], normal[1]), nil
+		return sameSettings(a.Spec(), b.Spec()), nil
 	}}
+}
+
+func sameSettings(a, b *job.Spec) bool {
+	a, errA := resolve.OnAnyWorkers(a)
+	b, errB := resolve.OnAnyWorkers(b)
+	return errA == nil && errB == nil && bytes.Equal(resolve.Comparable(a).Canonical(), resolve.Comparable(b).Canonical())
 }
 
 // Repeats reports whether the request r.Job asks for the job r.Earlier, which an earlier release has resolved. r.Resolved

@@ -15,12 +15,22 @@ type Sibling struct {
 	SameScript bool
 }
 
-// Compare tells whether a sibling is still needed, given the data directory of a stopped coordinator. It returns the
-// number of the sibling's jobs that this coordinator has trained at least as far, and the number of jobs whose progress
-// would be lost without the sibling. With onlyFinished, the coordinator's unfinished jobs are ignored.
-func (s Sibling) Compare(dataDir string, onlyFinished bool) (repeated, missing int, err error) {
-	return siblings.Sibling(s).Compare(dataDir, onlyFinished)
+// Progress returns how many steps of each training the stopped coordinator with the given data directory has saved, for
+// [Sibling.Compare]. A training whose job the user has deleted counts as complete. With onlyFinished, unfinished
+// trainings are left out.
+func Progress(dataDir string, onlyFinished bool) (map[string]int64, error) {
+	return siblings.Progress(dataDir, onlyFinished)
 }
+
+// Compare counts the sibling's checkpoints and models. reached counts those whose training has come at least as far in
+// the given [Progress], and ahead counts all others.
+func (s Sibling) Compare(progress map[string]int64) (reached, ahead int, err error) {
+	return siblings.Sibling(s).Compare(progress)
+}
+
+// DataCopies returns the paths of the sibling's uploads and shards. No other coordinator uses these, because every
+// submission brings its own data. The files of checkpoints and models are never among them.
+func (s Sibling) DataCopies() []string { return siblings.Sibling(s).DataCopies() }
 
 // DeletedJobs returns the number of jobs that have been deleted from the sibling.
 func (s Sibling) DeletedJobs() int { return len(siblings.Deleted(s.DataDir)) }
@@ -55,5 +65,5 @@ func (c *Coordinator) siblings() *siblings.Finder {
 		}
 		return all
 	}
-	return &siblings.Finder{List: list, Own: c.fsm.Recent, Import: c.files.Import, SameSettings: c.sameSettings}
+	return &siblings.Finder{List: list, Own: c.fsm.Recent, Import: c.files.Import, ImportCheckpoint: c.files.ImportCheckpoint, Relate: c.intake.Relate}
 }

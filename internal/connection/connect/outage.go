@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/connection/launchenv"
 	"github.com/lockstep-ml/lockstep/internal/userio/display"
 	"github.com/lockstep-ml/lockstep/internal/userio/pipe"
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
@@ -49,15 +48,9 @@ func (s *Session) awaitCluster(ctx context.Context, c *client.Client) error {
 	}
 }
 
-// waitsAtStart reports whether the user has asked to wait for a cluster that is down when the command starts. The
-// timeout that `lockstep run` sets does not count, because the cluster of a launch that has died never returns.
-func (s *Session) waitsAtStart() bool {
-	return s.ReconnectTimeout != 0 && !launchenv.IsDefaultTimeout(s.ReconnectTimeout)
-}
-
 // Await waits for a cluster that is down, but only if the user has set ReconnectTimeout.
 func (s *Session) Await(ctx context.Context) error {
-	if !s.waitsAtStart() {
+	if s.ReconnectTimeout == 0 {
 		return nil
 	}
 	return s.Reconnect(ctx, func(context.Context, *client.Client) error { return nil })

@@ -59,16 +59,16 @@ type Session struct {
 // Ask connects to the cluster and calls the given function with a short deadline. Use it for commands that make a
 // single request.
 func (s *Session) Ask(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
-	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout+s.Patience)
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout+s.patience())
 	defer cancel()
-	return s.With(ctx, cmp.Or(s.Patience, AnswerPatience), do)
+	return s.With(ctx, cmp.Or(s.patience(), AnswerPatience), do)
 }
 
 // Follow connects to the cluster and calls the given function, which may run for as long as a job does. It fails
 // quickly if no coordinator responds at the start. After that, RPCs that submit or watch a job wait for the cluster to
 // come back from an outage. If the user has set ReconnectTimeout, Follow waits at the start too.
 func (s *Session) Follow(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
-	if s.waitsAtStart() {
+	if s.ReconnectTimeout != 0 {
 		return s.Reconnect(ctx, do)
 	}
 
@@ -85,7 +85,7 @@ func (s *Session) Follow(ctx context.Context, do func(ctx context.Context, c *cl
 // Reconnect is like [Session.Follow], for a cluster that has already responded to this command. The address is then
 // known to be right, so Reconnect also waits for a cluster that is down at the start.
 func (s *Session) Reconnect(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
-	conf := client.Config{Patience: s.Patience, ReconnectTimeout: s.ReconnectTimeout, OnOutage: s.OnOutage}
+	conf := client.Config{Patience: s.patience(), ReconnectTimeout: s.ReconnectTimeout, OnOutage: s.OnOutage}
 	if conf.OnOutage == nil {
 		conf.OnOutage = s.reportOutage
 	}
@@ -100,7 +100,7 @@ func (s *Session) Reconnect(ctx context.Context, do func(ctx context.Context, c 
 // Talk connects to the cluster and calls the given function, without adding a deadline to ctx. Use it for commands that
 // make many requests.
 func (s *Session) Talk(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
-	return s.With(ctx, s.Patience, do)
+	return s.With(ctx, s.patience(), do)
 }
 
 // With connects to the cluster and calls the given function. While no coordinator responds, each RPC is retried for the
@@ -130,7 +130,7 @@ func (s *Session) withConfig(ctx context.Context, conf client.Config, do func(ct
 	}
 	// Renew the certificate in the background, so that the renewal does not delay the command.
 	finish := to.renew(ctx)
-	err = do(ctx, c)
+	err = s.whileLaunchLives(ctx, func(ctx context.Context) error { return do(ctx, c) })
 	unreachable := errors.Is(err, client.ErrUnreachable)
 	finish(unreachable)
 

@@ -27,10 +27,10 @@ func (s *Session) Probe(ctx context.Context, spec *job.Spec) (*survey.Cluster, e
 }
 
 func (s *Session) survey(ctx context.Context, spec *job.Spec, probe bool) (workers *survey.Cluster, err error) {
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout+s.Patience)
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout+s.patience())
 	defer cancel()
 
-	err = s.With(ctx, cmp.Or(s.Patience, AnswerPatience), func(ctx context.Context, c *client.Client) error {
+	err = s.With(ctx, cmp.Or(s.patience(), AnswerPatience), func(ctx context.Context, c *client.Client) error {
 		r, err := c.Survey(ctx, &pb.SurveyRequest{Labels: spec.Workers.Labels, Dataset: spec.Data.Name, Probe: probe})
 		if err != nil {
 			return err

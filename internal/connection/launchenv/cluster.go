@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
@@ -15,15 +15,8 @@ import (
 // cluster. The Python package reads it too.
 const variable = "LOCKSTEP_RUN"
 
-// ReconnectTimeout is how long lockstep commands inside `lockstep run` wait for a coordinator that has stopped
-// answering. Without this limit, a process started by the user's command would wait forever after `lockstep run` is
-// killed.
-const ReconnectTimeout = 2 * time.Minute
-
-// IsDefaultTimeout reports whether a reconnect timeout comes from an enclosing `lockstep run`, and not from the user.
-func IsDefaultTimeout(timeout time.Duration) bool {
-	return timeout == ReconnectTimeout && os.Getenv(variable) != ""
-}
+// LockFile is the file in that folder which `lockstep run` keeps locked for as long as it runs.
+const LockFile = "lock"
 
 const clusterFile = "cluster.json"
 
@@ -35,6 +28,8 @@ type Cluster struct {
 	CA, Cert, Key string
 	// Workers is the number of workers that were ready when the command started.
 	Workers int
+
+	dir string // dir is the folder from which Inside has read the description.
 }
 
 // Security returns the configuration with which clients connect.
@@ -59,7 +54,7 @@ func Inside() (*Cluster, error) {
 		return nil, nil
 	}
 
-	c := new(Cluster)
+	c := &Cluster{dir: dir}
 	text, err := os.ReadFile(filepath.Join(dir, clusterFile))
 	if err == nil {
 		err = json.Unmarshal(text, c)
@@ -69,4 +64,11 @@ func Inside() (*Cluster, error) {
 			"That run has ended, or is on another machine. To train without it, unset the environment variable %s", err, variable)
 	}
 	return c, nil
+}
+
+// HasEnded reports whether the `lockstep run` of a cluster that [Inside] has returned has exited or was killed.
+func (c *Cluster) HasEnded() bool {
+	lock := filepath.Join(c.dir, LockFile)
+	_, err := os.Stat(lock)
+	return os.IsNotExist(err) || !filelock.Held(lock)
 }

@@ -100,7 +100,7 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 		return err
 	}
 	spec := earlier.Spec()
-	if err := prepare.CheckEditedFields(spec, next.Spec); err != nil {
+	if err := prepare.CheckEditedFields(resolve.ChangedFields(spec, next.Spec)); err != nil {
 		return err
 	}
 	old, err := prepare.FitOutline(earlier, n.Root, manifestsOf(next))

@@ -116,7 +116,7 @@ func (n *Successor) inheritChanged(ctx context.Context, t *Training) error {
 	if err != nil {
 		return err
 	}
-	if err := prepare.CheckEditedFields(old, n.Spec); err != nil {
+	if err := prepare.CheckEditedFields(resolve.ChangedFields(old, n.Spec)); err != nil {
 		return err
 	}
 

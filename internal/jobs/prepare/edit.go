@@ -1,10 +1,12 @@
 package prepare
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/data/dataset"
 	"github.com/lockstep-ml/lockstep/internal/jobs/resolve"
 	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -21,10 +23,10 @@ func RemainingStepFields() []string {
 	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate", "calibrate_start", "tune_thresholds", "score_answers"}
 }
 
-// CheckEditedFields returns an error if two jobs differ in a field that affects every training step. Such a change
+// CheckEditedFields returns an error if one of the changed fields affects every training step. Such a change
 // would alter the steps that are already done, so the new job cannot resume from the old job's checkpoint.
-func CheckEditedFields(old, next *job.Spec) error {
-	for _, field := range resolve.ChangedFields(old, next) {
+func CheckEditedFields(changed []string) error {
+	for _, field := range changed {
 		if !slices.Contains(RemainingStepFields(), field) {
 			return fmt.Errorf("the finished steps were computed with another value of %s", field)
 		}
@@ -71,6 +73,19 @@ func CheckEditedSteps(old, next *Job, at checkpoint.Cursor, custom []nn.RecipeKi
 		}
 	}
 	return nil
+}
+
+// CheckEditedJob is like CheckEditedSteps, for two resolved jobs with the given data. It reads no files.
+func CheckEditedJob(old, next *job.Spec, data dataset.Manifests, at checkpoint.Cursor, custom []nn.RecipeKind) error {
+	if old.Lanes != next.Lanes { // A job need not state its lanes, whose default depends on workers.min.
+		return errors.New("the finished steps were computed with another value of lanes")
+	}
+	oldJob, errOld := fit(old, "", data)
+	nextJob, errNext := fit(next, "", data)
+	if err := cmp.Or(errOld, errNext); err != nil {
+		return err
+	}
+	return CheckEditedSteps(oldJob, nextJob, at, custom)
 }
 
 // schedulesMore reports whether a job schedules anything besides the global learning rate (nn.Plan.RateFactor): the

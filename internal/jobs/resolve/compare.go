@@ -17,8 +17,13 @@ func PlacementFields() []string {
 
 // ChangedFields returns the fields in which two jobs differ. It ignores different spellings of the same value, and
 // fields that only control where and when a job runs.
-func ChangedFields(a, b *job.Spec) (changed []string) {
-	a, b = Comparable(a), Comparable(b)
+func ChangedFields(a, b *job.Spec) []string {
+	return ChangedComparableFields(Comparable(a), Comparable(b))
+}
+
+// ChangedComparableFields is like [ChangedFields], for two results of [Comparable]. It saves time if one job is compared
+// with many.
+func ChangedComparableFields(a, b *job.Spec) (changed []string) {
 	var fields []string
 	for _, field := range slices.Concat(a.Keys(""), b.Keys("")) {
 		// Compare these sections key by key, because only some of their keys prevent resuming.

@@ -122,7 +122,8 @@ func (c *Conn) submitAnnounced(ctx context.Context, spec *job.Spec, request *pb.
 		pipe.Notify(c.on.Log, "could not withdraw the job, because the cluster does not answer; if `lockstep jobs` lists it later, `lockstep cancel` ends it")
 		return nil, ctx.Err()
 	}
-	if goesOn != "" && ctx.Err() != nil {
+	// Inside `lockstep run`, the job ends with the launch, which explains how to continue.
+	if goesOn != "" && ctx.Err() != nil && c.on.Launch == nil {
 		pipe.Notify(c.on.Log, "%s keeps running on the cluster; `lockstep watch %[1]s` follows it, and `lockstep cancel %[1]s` ends it", goesOn)
 	}
 	return answer, err

@@ -35,9 +35,6 @@ func (t *Target) UseLaunch(launch *launchenv.Cluster) {
 	if t.Send == "" {
 		t.Send = "auto"
 	}
-	if t.Session.ReconnectTimeout == 0 {
-		t.Session.ReconnectTimeout = launchenv.ReconnectTimeout
-	}
 }
 
 // fitToLaunch adjusts a request so that its job does not wait for more workers than `lockstep run` will ever provide.

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"sync"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/node/localcluster"
@@ -14,9 +13,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/userio/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
-
-// unlimited is a timeout that never expires in practice, and that can still be added to the current time.
-const unlimited = 100 * 365 * 24 * time.Hour
 
 // withCluster starts a temporary cluster, calls the given function with it, and stops it. No workers can be added to
 // this cluster, so withCluster aborts with an error if a job is stuck waiting for more workers or more memory.
@@ -65,7 +61,7 @@ func WithOpenCluster(ctx context.Context, config localcluster.Config, warn io.Wr
 
 	// A busy machine may exceed any timeout, so the client has none. Instead, the operation is aborted if the processes
 	// hang, or if too many of them exit.
-	s := connect.Session{Coordinators: cluster.Coordinators(), Security: cluster.Security(), Patience: unlimited}
+	s := connect.Session{Coordinators: cluster.Coordinators(), Security: cluster.Security(), Patience: connect.Unlimited}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var guarding sync.WaitGroup
 	guarding.Go(func() { guard(ctx, cluster, config, warn, cancel) })

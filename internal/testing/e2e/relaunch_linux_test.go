@@ -98,6 +98,35 @@ exit $1
 	s.awaitClean()
 }
 
+func TestRelaunchWithMoreEpochs(t *testing.T) {
+	tier.From(t, tier.All)
+	s := newSite(t)
+	train := func(out string, flags ...string) []string {
+		return slices.Concat([]string{"run", "--", "lockstep", "train", "job.yaml", "--out", out}, flags)
+	}
+	s.startRank(nil, train("short", "--epochs", "20")...).awaitCheckpoint().signal(syscall.SIGTERM).ends(130)
+
+	// A cosine schedule would have given the finished steps other learning rates.
+	cosine := train("cosine", "--epochs", "1000", "--set", "schedule=cosine")
+	s.startRank(nil, cosine...).prints(trains).signal(syscall.SIGTERM).ends(130, "starting from the beginning", "different learning rate")
+
+	s.startRank(nil, train("got", "--epochs", "21")...).ends(0, continues, `epoch +21/21`)
+	s.start("train", "job.yaml", "--epochs", "21", "--out", "want").ends(0)
+	s.same("want", "got")
+	s.wantStates(2) // Both earlier jobs could be points of a sweep.
+}
+
+func TestVerificationInsideALaunchLeavesNothing(t *testing.T) {
+	tier.From(t, tier.All)
+	s := newSite(t)
+	s.start("train", "job.yaml", "--epochs", "1", "--out", "model.safetensors").ends(0)
+	s.startRank(nil, "run", "--", "lockstep", "verify", "model.safetensors").ends(0, "verified")
+	if models := s.glob("*.safetensors"); len(models) != 1 {
+		t.Errorf("the folder has the models %q", models)
+	}
+	s.awaitClean()
+}
+
 func TestRelaunchContinuesATrial(t *testing.T) {
 	tier.From(t, tier.All)
 	s := newSite(t)

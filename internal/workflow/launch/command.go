@@ -49,7 +49,7 @@ func runCommand(ctx context.Context, command, variables []string) (int, error) {
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	inherited := slices.DeleteFunc(launchenv.WithoutRank(os.Environ()), func(v string) bool { return strings.HasPrefix(v, SecretVariable+"=") })
-	cmd.Env = slices.Concat([]string{"LOCKSTEP_RECONNECT_TIMEOUT=" + launchenv.ReconnectTimeout.String()}, inherited, variables)
+	cmd.Env = slices.Concat(inherited, variables)
 
 	// In a terminal the command must stay in the foreground process group, so that it can read input and gets Ctrl-C.
 	// Elsewhere it gets a group of its own, so that a signal also reaches the processes that a script has started.

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/connection/connect"
 	"github.com/lockstep-ml/lockstep/internal/connection/launchenv"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -70,6 +71,7 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 	if err := c.awaitPredecessors(signaled); err != nil {
 		return 0, err
 	}
+	f.removeDataCopies() // This comes first, because the disk may be too full for a new folder.
 	if f.state, err = c.newState(); err != nil {
 		return 0, err
 	}
@@ -279,7 +281,14 @@ func (f *first) work(ctx, signaled context.Context) (code int, err error) {
 	if code != 0 || err != nil {
 		return code, err
 	}
-	return 0, f.saveModels(ctx)
+
+	// A busy coordinator may be slow to answer. If it fails, ctx ends.
+	patient, err := client.New(client.Config{Coordinators: []string{f.cluster.Address}, Security: f.cluster.Security(), Patience: connect.Unlimited})
+	if err != nil {
+		return 0, err
+	}
+	defer patient.Close()
+	return 0, f.saveModels(ctx, patient)
 }
 
 // dismiss tells all ranks that `lockstep run` is ending, and waits until their workers have stopped. The workers first

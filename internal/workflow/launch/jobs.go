@@ -57,8 +57,8 @@ func (f *first) abortIfStuck(ctx context.Context) {
 // saveModels downloads the models that the user's command has not fetched into the working directory, because they
 // would otherwise vanish with the cluster. Such models are left by `lockstep submit` without --out. That command
 // returns before its job ends, so saveModels also waits for running jobs.
-func (f *first) saveModels(ctx context.Context) error {
-	searches, err := f.client.Searches(ctx)
+func (f *first) saveModels(ctx context.Context, c *client.Client) error {
+	searches, err := c.Searches(ctx)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (f *first) saveModels(ctx context.Context) error {
 		}
 	}
 
-	jobs, _, err := f.client.JobSummaries(ctx, true)
+	jobs, _, err := c.JobSummaries(ctx, true)
 	for _, job := range jobs {
 		id := job.GetId()
 		switch state := job.GetState(); {
@@ -82,16 +82,16 @@ func (f *first) saveModels(ctx context.Context) error {
 		case job.GetEndedAt() == nil:
 			f.log.Printf("the command has ended; waiting for its job %s", id)
 		}
-		err = errors.Join(err, f.saveModel(ctx, id)) // Continue after an error, so that the other models are still saved.
+		err = errors.Join(err, f.saveModel(ctx, c, id)) // Continue after an error, so that the other models are still saved.
 	}
 	return err
 }
 
 // saveModel waits for a job, and downloads its model.
-func (f *first) saveModel(ctx context.Context, id string) error {
+func (f *first) saveModel(ctx context.Context, c *client.Client, id string) error {
 	following, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
-	job, err := runner.Follow(following, f.client, id, func(job *pb.Job, _ []*pb.StepPoint) {
+	job, err := runner.Follow(following, c, id, func(job *pb.Job, _ []*pb.StepPoint) {
 		if job.GetWait().GetClientLost() {
 			giveUp(fmt.Errorf("%s cannot continue, because the script that submitted it has exited, and the job needs its data loader "+
 				"or callbacks. If your command starts the script in the background, make it wait until the script has finished", id))
@@ -107,7 +107,7 @@ func (f *first) saveModel(ctx context.Context, id string) error {
 	// Name the file after the model's hash instead of the job's id. Every launch numbers its jobs from 1, so the id
 	// could overwrite the model of another launch.
 	path := fmt.Sprintf("%s-%.8s.safetensors", job.GetName(), job.GetWeightsSha256())
-	if err := outfile.Download(ctx, f.client, id, path); err != nil {
+	if err := outfile.Download(ctx, c, id, path); err != nil {
 		return err
 	}
 	f.log.Printf("the model of %s is in %s", id, path)

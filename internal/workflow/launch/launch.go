@@ -33,7 +33,7 @@
 // succeed. A command line does not identify a training, because it may read variables, so a launch chooses no folder to
 // continue. Instead, whenever a job is submitted, the coordinator looks for the same job in the folders of all other
 // launches, and copies its checkpoint or model (see coordinator.Config.Siblings). When the launch ends, it deletes the
-// folders whose work it has taken over.
+// folders in which nothing is ahead of it (cleanup.go).
 package launch
 
 import (

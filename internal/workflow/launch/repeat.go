@@ -43,11 +43,11 @@ func (c Config) digestOfVariables() string {
 	return digestOf(variables, "")
 }
 
-// hasSameVariables reports whether the launch of a state folder had the same environment variables as this one. Release
+// hasVariables reports whether the launch of a state folder had the environment variables with the given digest. Release
 // 0.11 did not record them, so its folders always match.
-func (c Config) hasSameVariables(state string) bool {
-	digest, err := os.ReadFile(filepath.Join(state, variablesFile))
-	return errors.Is(err, fs.ErrNotExist) || string(digest) == c.digestOfVariables()
+func hasVariables(state, digest string) bool {
+	stored, err := os.ReadFile(filepath.Join(state, variablesFile))
+	return errors.Is(err, fs.ErrNotExist) || string(stored) == digest
 }
 
 // prepareRepetition tells the command about the launches that this one repeats. It must be called before the description

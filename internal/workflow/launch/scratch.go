@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/lockstep-ml/lockstep/internal/connection/launchenv"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
@@ -20,7 +21,7 @@ type lockedDir struct {
 }
 
 func lockDir(path string) (lockedDir, error) {
-	lock, err := filelock.TryLock(filepath.Join(path, "lock"))
+	lock, err := filelock.TryLock(filepath.Join(path, launchenv.LockFile))
 	return lockedDir{path, lock}, err
 }
 

@@ -15,7 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 )
 
-// Every launch creates a state folder in Config.Dir. No other launch ever writes to that folder, except to delete it.
+// Every launch creates a state folder in Config.Dir. Other launches never write to that folder, but they may delete it
+// or its copies of the data (cleanup.go).
 //
 //	.lockstep-run-COMMAND.123456/    COMMAND is a digest of the command line
 //	  launch                         the id of the scheduler's job (Task.Job)
@@ -156,9 +157,9 @@ func (c Config) earlierRuns() []string {
 			return predecessors
 		}
 	}
-	queue := newSlurmQueue()
+	queue, variables := newSlurmQueue(), c.digestOfVariables()
 	return slices.DeleteFunc(onlyEnded(dirsWithPrefix(c.Dir, c.commandPrefix()), presumedDead), func(path string) bool {
-		if !c.hasSameVariables(path) {
+		if !hasVariables(path, variables) {
 			return true
 		}
 		queued, _ := queue.has(jobOf(path))
@@ -175,61 +176,4 @@ func (c Config) siblings(own string) (all []coordinator.Sibling) {
 		}
 	}
 	return all
-}
-
-// closeState ends the launch's use of the state folders, after its coordinator has stopped. It deletes the launch's own
-// folder unless keep is set.
-func (f *first) closeState(keep, succeeded bool) {
-	keep = keep || hasSeeds(f.state.path)
-	f.removeSuperseded(keep, succeeded)
-
-	// Release the lease only now. Two launches that end together then cannot delete each other's folders.
-	_ = f.state.lease.Close() // Ignore the error: at worst, the folder is not deleted.
-	if keep {
-		f.log.Printf("%s keeps the state, from which the same command continues; delete it to start from the beginning", f.state.path)
-	} else if err := os.RemoveAll(f.state.path); err != nil {
-		f.log.Printf("warning: could not remove the state of the cluster: %v", err)
-	}
-}
-
-// isAbandoned reports whether no other launch is using a state folder, or will return to it.
-func (c Config) isAbandoned(state string, queue slurmQueue) bool {
-	if !hasEnded(state, presumedDead) {
-		return false
-	}
-	if job := jobOf(state); job != c.Task.Job {
-		if queued, known := queue.has(job); known {
-			return !queued
-		}
-	}
-	return hasEnded(state, certainlyDead)
-}
-
-// removeSuperseded deletes the folders of the launches whose work this one has taken over, and those in which the same
-// command has saved nothing. Nothing else is ever deleted, however old it is. keep says whether this launch's own folder
-// stays, with its unfinished jobs.
-func (f *first) removeSuperseded(keep, succeeded bool) {
-	predecessors, queue := f.predecessors(), newSlurmQueue()
-	for _, sibling := range f.siblings(f.state.path) {
-		path := filepath.Dir(sibling.DataDir)
-		if !f.isAbandoned(path, queue) {
-			continue
-		}
-
-		repeated, missing, err := sibling.Compare(filepath.Join(f.state.path, coordinatorDir), !keep)
-		followsIt := succeeded && slices.Contains(predecessors, path)
-		// A launch that fails before its first checkpoint still leaves a copy of its data, once for every attempt.
-		retriesIt := strings.HasPrefix(filepath.Base(path), f.statePrefix()) && !hasSeeds(path)
-		switch {
-		case err != nil: // The launch has not started its coordinator, or ours has already warned about the folder.
-		case !hasEnded(path, presumedDead): // The launch was only just starting, and had no lease yet.
-		case missing > 0 && followsIt:
-			f.log.Printf("%s keeps a training that this launch has not finished; delete that folder if you no longer need it", path)
-		case missing == 0 && (repeated > 0 || followsIt || retriesIt):
-			removeInvitation(f.Dir, path)
-			if err := os.RemoveAll(path); err != nil {
-				f.log.Printf("warning: could not remove the state of an earlier launch: %v", err)
-			}
-		}
-	}
 }

@@ -289,7 +289,7 @@ func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[st
 		if slices.Contains(exact, j) {
 			return true
 		}
-		if _, known := compared[j.ID]; !known && op.SameData(j) {
+		if _, known := compared[j.ID]; !known && op.SameData(j) && op.Lanes == j.Lanes {
 			compared[j.ID] = c.sameSettings(ctx, op, j, len(compared) < maxComparisons)
 		}
 		return compared[j.ID]

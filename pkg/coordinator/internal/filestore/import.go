@@ -2,10 +2,13 @@ package filestore
 
 import (
 	"context"
+	"io"
+	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/cluster"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 )
 
@@ -25,6 +28,41 @@ func (s *Store) Import(ctx context.Context, dataDir string, blobs []cluster.Blob
 		files = append(files, blobstore.File(b))
 	}
 	return s.Blobs.AdoptAll(ctx, files, func(hash string) string { return PathIn(dataDir, hash) })
+}
+
+// ImportCheckpoint is like Import, for a checkpoint that another job continues. Workers accept only the checkpoints of
+// their own job, so it stores and returns a copy that has the given digest of that job.
+func (s *Store) ImportCheckpoint(ctx context.Context, dataDir string, old cluster.Blob, job string) (cluster.Blob, error) {
+	file, err := os.Open(PathIn(dataDir, old.SHA256))
+	if err != nil {
+		return cluster.Blob{}, err
+	}
+	defer file.Close() // Ignore the error: the file was only read.
+
+	content, hash, err := checkpoint.Relabel(io.NewSectionReader(file, 0, old.Size), job)
+	copied := blobstore.File{SHA256: hash, Size: old.Size}
+	if err == nil {
+		err = s.outputs.pinUnreferenced(copied)
+	}
+	if err == nil {
+		err = s.Blobs.Put(ctx, copied, content)
+	}
+	return cluster.Blob(copied), err
+}
+
+// DisposableIn returns the paths in a stopped coordinator's data directory that hold uploads, shards and partial files.
+// It leaves out the pinned files, and those whose hashes are in keep.
+func DisposableIn(dataDir string, keep map[string]bool) (paths []string) {
+	store := filepath.Join(dataDir, "sent")
+	for _, dir := range []string{filepath.Join(store, "files"), filepath.Join(store, "parts"), filepath.Join(store, "trees"), filepath.Join(dataDir, "prepared")} {
+		entries, _ := os.ReadDir(dir) // Ignore the error: what cannot be listed is kept.
+		for _, e := range entries {
+			if _, err := os.Lstat(filepath.Join(store, "pins", e.Name())); os.IsNotExist(err) && !keep[e.Name()] {
+				paths = append(paths, filepath.Join(dir, e.Name()))
+			}
+		}
+	}
+	return paths
 }
 
 // pinUnreferenced pins a file whose job does not exist yet.

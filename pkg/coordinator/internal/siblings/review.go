@@ -6,15 +6,15 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 )
 
 // This file answers the questions that `lockstep run` has about a sibling before and after its own coordinator runs.
 
-// deletedFile is the file in a data directory that lists the identities of deleted jobs, one on each line.
+// deletedFile is the file in a data directory that lists the trainings of deleted jobs, one on each line.
 const deletedFile = "deleted-jobs"
 
 // RecordDeletion records that a job has been deleted from the coordinator with the given data directory. The siblings'
@@ -24,61 +24,70 @@ func RecordDeletion(dataDir string, j *cluster.Job) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(file, j.Identity())
+	_, err = fmt.Fprintln(file, trainingOf(j))
 	return errors.Join(err, file.Close())
 }
 
-// Deleted returns the identities of the jobs that have been deleted from the coordinator with the given data directory.
+// Deleted returns the trainings of the jobs that have been deleted from the coordinator with the given data directory.
 func Deleted(dataDir string) []string {
 	deleted, _ := os.ReadFile(filepath.Join(dataDir, deletedFile)) // Ignore the error: the file exists only after a deletion.
 	return strings.Fields(string(deleted))
 }
 
-// progress returns how far a stopped coordinator has come with each job, in steps by the job's identity. A job that was
-// deleted, or was handed over to a further job, counts as complete.
-func progress(dataDir string, onlyFinished bool) (map[string]int64, error) {
+// trainingOf returns a word that is equal for two jobs if they take the same steps. Callbacks may end a job early, so a
+// job with callbacks is another training than the same job without them.
+func trainingOf(j *cluster.Job) string { return fmt.Sprintf("%s/%t", j.Identity(), j.Supervised) }
+
+// Progress implements coordinator.Progress.
+func Progress(dataDir string, onlyFinished bool) (map[string]int64, error) {
 	steps := map[string]int64{}
 	jobs, err := Read(dataDir)
 	for _, j := range jobs {
-		if id := j.Identity(); j.Followed {
-			steps[id] = math.MaxInt64
-		} else if j.Phase == cluster.Succeeded || !onlyFinished {
-			steps[id] = max(steps[id], j.SavedSteps())
+		// A job has also done its part if a further job continues it, or if its search has stopped it.
+		if !onlyFinished || j.Phase == cluster.Succeeded || j.Followed || j.Search != "" {
+			training := trainingOf(j)
+			steps[training] = max(steps[training], j.SavedSteps())
 		}
 	}
 
-	for _, id := range Deleted(dataDir) {
-		steps[id] = math.MaxInt64
+	for _, training := range Deleted(dataDir) {
+		steps[training] = math.MaxInt64
 	}
 	return steps, err
 }
 
 // Compare implements coordinator.Sibling.Compare.
-func (s Sibling) Compare(dataDir string, onlyFinished bool) (repeated, missing int, err error) {
-	own, err := progress(dataDir, onlyFinished)
-	if err != nil {
-		return 0, 0, err
-	}
-
+func (s Sibling) Compare(progress map[string]int64) (reached, ahead int, err error) {
 	jobs, err := Read(s.DataDir)
-	isNewest := true
-	for _, j := range slices.Backward(jobs) {
-		if j.Followed {
-			continue
+	for _, j := range jobs {
+		switch saved := j.SavedSteps(); {
+		case saved == 0:
+		case j.Followed: // The job that continues this one holds the training's progress.
+		case s.offers(j) && progress[trainingOf(j)] >= saved:
+			reached++
+		default:
+			ahead++
 		}
-		saved := j.SavedSteps()
-		reached, isKnown := own[j.Identity()]
-
-		// A model that its client has received is not needed again, nor is an earlier trial of a search. The newest job
-		// always counts, because a launch that has not repeated it was doing something else, such as another point of a
-		// sweep with the same first stage.
-		switch {
-		case s.offers(j) && isKnown && reached >= saved:
-			repeated++
-		case saved > 0 && (isNewest || !j.Call.Collected && j.Search == ""):
-			missing++
-		}
-		isNewest = isNewest && saved == 0
 	}
-	return repeated, missing, err
+	return reached, ahead, err
+}
+
+// DataCopies implements coordinator.Sibling.DataCopies.
+func (s Sibling) DataCopies() []string {
+	// Most siblings have lost their copies to an earlier launch already, so do not read their jobs.
+	if len(filestore.DisposableIn(s.DataDir, nil)) == 0 {
+		return nil
+	}
+	jobs, err := Read(s.DataDir)
+	if err != nil {
+		return nil
+	}
+
+	keep := map[string]bool{}
+	for _, j := range jobs {
+		for _, b := range append(j.Blobs(), j.Texts.Blobs()...) {
+			keep[b.SHA256] = true
+		}
+	}
+	return filestore.DisposableIn(s.DataDir, keep)
 }

@@ -40,6 +40,11 @@ func (s *Service) admitUpload(ctx context.Context, r *pb.SubmitRequest, id strin
 		m.dropPredecessorsOf(ctx, r)
 	}
 
+	if s.Siblings != nil {
+		files, _ := s.Files.Blobs.Files(id) // Ignore the error, because the check below reports it.
+		s.Siblings.ShareBases(ctx, files)
+	}
+
 	answer := &pb.CheckRoomResponse{}
 	var refusal error
 	err = s.Files.AdmitUpload(ctx, id, func() error {
