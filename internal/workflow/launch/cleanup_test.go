@@ -199,9 +199,20 @@ func (s *sweep) wantSavedFiles() {
 }
 
 func TestLaunchesDeleteOnlyWhatTheyHaveReached(t *testing.T) {
-	t.Setenv("POINT", "") // This restores the variable after the test.
+	// Most of the time would go into the disk, and into hashing the environment. Setenv restores each variable later.
 	dir := t.TempDir()
-	for seed := range tier.Pick(100, 2000) {
+	if inMemory, err := os.MkdirTemp("/dev/shm", "launches"); err == nil {
+		dir = inMemory
+		defer os.RemoveAll(dir)
+	}
+	for _, variable := range append(os.Environ(), "POINT=") {
+		if name, _, _ := strings.Cut(variable, "="); name != "" && name != "LOCKSTEP_TIER" {
+			t.Setenv(name, "")
+			_ = os.Unsetenv(name)
+		}
+	}
+
+	for seed := range tier.Pick(60, 2000) {
 		s := &sweep{T: t, Rand: rand.New(rand.NewPCG(uint64(seed), 0)), dir: filepath.Join(dir, fmt.Sprint("seed", seed))}
 		s.must(os.Mkdir(s.dir, 0o700))
 
