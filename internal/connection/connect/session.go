@@ -61,7 +61,7 @@ type Session struct {
 func (s *Session) Ask(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout+s.patience())
 	defer cancel()
-	return s.With(ctx, cmp.Or(s.patience(), AnswerPatience), do)
+	return s.With(ctx, AnswerPatience, do)
 }
 
 // Follow connects to the cluster and calls the given function, which may run for as long as a job does. It fails
@@ -100,13 +100,13 @@ func (s *Session) Reconnect(ctx context.Context, do func(ctx context.Context, c 
 // Talk connects to the cluster and calls the given function, without adding a deadline to ctx. Use it for commands that
 // make many requests.
 func (s *Session) Talk(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
-	return s.With(ctx, s.patience(), do)
+	return s.With(ctx, talkPatience, do)
 }
 
 // With connects to the cluster and calls the given function. While no coordinator responds, each RPC is retried for the
-// given duration. A duration of 0 selects the default, talkPatience.
+// given duration, unless the session has a patience of its own or belongs to a launch.
 func (s *Session) With(ctx context.Context, patience time.Duration, do func(ctx context.Context, c *client.Client) error) error {
-	return s.withConfig(ctx, client.Config{Patience: cmp.Or(patience, talkPatience)}, do)
+	return s.withConfig(ctx, client.Config{Patience: cmp.Or(s.patience(), patience)}, do)
 }
 
 func (s *Session) log() io.Writer { return cmp.Or[io.Writer](s.Log, os.Stderr) }

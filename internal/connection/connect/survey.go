@@ -1,7 +1,6 @@
 package connect
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -30,7 +29,7 @@ func (s *Session) survey(ctx context.Context, spec *job.Spec, probe bool) (worke
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout+s.patience())
 	defer cancel()
 
-	err = s.With(ctx, cmp.Or(s.patience(), AnswerPatience), func(ctx context.Context, c *client.Client) error {
+	err = s.With(ctx, AnswerPatience, func(ctx context.Context, c *client.Client) error {
 		r, err := c.Survey(ctx, &pb.SurveyRequest{Labels: spec.Workers.Labels, Dataset: spec.Data.Name, Probe: probe})
 		if err != nil {
 			return err
