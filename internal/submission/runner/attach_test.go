@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/connection/connect"
+	"github.com/lockstep-ml/lockstep/internal/connection/launchenv"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -78,5 +80,58 @@ func TestOutageWhileSubmitting(t *testing.T) {
 				t.Errorf("got %v, want %v", err, c.want)
 			}
 		})
+	}
+}
+
+// preparingCoordinator interrupts its client during a submission, and then refuses to withdraw the job.
+type preparingCoordinator struct {
+	pb.UnimplementedJobsServer
+	interrupt context.CancelCauseFunc
+}
+
+func (*preparingCoordinator) Nodes(context.Context, *pb.NodesRequest) (*pb.NodesResponse, error) {
+	return &pb.NodesResponse{}, nil
+}
+
+func (p *preparingCoordinator) Submit(ctx context.Context, _ *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	p.interrupt(ErrDetached)
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+type keepingJobs struct{ pb.UnimplementedPendingServer }
+
+func (keepingJobs) Withdraw(context.Context, *pb.WithdrawRequest) (*pb.WithdrawResponse, error) {
+	return &pb.WithdrawResponse{JobId: "a-1"}, nil
+}
+
+func TestInterruptedSubmissionKeepsRunningOnlyOutsideALaunch(t *testing.T) {
+	for _, launch := range []*launchenv.Cluster{nil, {Workers: 1}} {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, interrupt := context.WithCancelCause(t.Context())
+		defer interrupt(nil)
+		server := grpc.NewServer()
+		pb.RegisterJobsServer(server, &preparingCoordinator{interrupt: interrupt})
+		pb.RegisterPendingServer(server, keepingJobs{})
+		go func() { _ = server.Serve(listener) }() // until Stop
+		defer server.Stop()
+
+		var spec job.Spec
+		spec.Data.Name = "points"
+		var log strings.Builder
+		on := Target{Remote: true, Session: connect.Session{Coordinators: []string{listener.Addr().String()}}, Launch: launch, Log: &log}
+		err = on.With(ctx, func(ctx context.Context, conn *Conn) error {
+			_, err := conn.submitAnnounced(ctx, &spec, &pb.SubmitRequest{Detach: true})
+			return err
+		})
+		if !errors.Is(err, context.Canceled) {
+			t.Errorf("the error is %v, want a cancellation", err)
+		}
+		if outside := launch == nil; strings.Contains(log.String(), "a-1 keeps running") != outside {
+			t.Errorf("outside a launch: %t, the messages are %q", outside, log.String())
+		}
 	}
 }
