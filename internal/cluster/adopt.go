@@ -3,6 +3,7 @@ package cluster
 import (
 	"crypto/sha256"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 )
@@ -54,13 +55,15 @@ func (j *Job) WithSettings(o *Submit, checkpoint Blob) *Job {
 	return out
 }
 
-// SavedSteps returns the number of steps that another cluster would not have to repeat if it adopted the job. A job that
-// has succeeded counts as one step beyond its last checkpoint. The checkpoint of a failed job counts like any other,
-// because the cause of the failure may have passed.
+// SavedSteps returns the number of steps that another cluster would not have to repeat if it adopted the job. The checkpoint
+// of a failed job counts like any other, because the cause of the failure may have passed.
+//
+// A finished model counts as math.MaxInt64, so that it is ahead of every checkpoint. The length of the job would not be
+// enough, because a refit takes further steps after the last epoch.
 func (j *Job) SavedSteps() int64 {
 	switch k := j.stored(); {
 	case j.Phase == Succeeded && !j.LacksModel():
-		return j.globalStep(Cursor{Epoch: int32(j.Epochs)}) + 1
+		return math.MaxInt64
 	case j.Phase == Succeeded || k == nil:
 		return 0
 	default:

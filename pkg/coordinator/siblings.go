@@ -16,8 +16,8 @@ type Sibling struct {
 }
 
 // Progress returns how many steps of each training the stopped coordinator with the given data directory has saved, for
-// [Sibling.Compare]. A training whose job the user has deleted counts as complete. With onlyFinished, unfinished
-// trainings are left out.
+// [Sibling.Compare]. A deleted job counts with the steps that it had saved. With onlyFinished, the unfinished jobs that
+// still exist are left out.
 func Progress(dataDir string, onlyFinished bool) (map[string]int64, error) {
 	return siblings.Progress(dataDir, onlyFinished)
 }
@@ -44,7 +44,7 @@ func (c *Coordinator) newPublisher() func() error {
 	return (&siblings.Publisher{DataDir: c.conf.DataDir, State: c.fsm.Clone}).Publish
 }
 
-// deleteWithSiblings deletes a job, and records that the siblings' copies of it are no longer needed either.
+// deleteWithSiblings deletes a job, and records how far it had come, so that it still supersedes the siblings' copies.
 func (c *Coordinator) deleteWithSiblings(op *cluster.Delete) (string, error) {
 	j, missing := c.fsm.Job(op.Job)
 	id, err := c.proposeAsync(op)()

@@ -12,7 +12,7 @@ import (
 // This file holds all code that deletes anything in the state folders. It keeps one invariant:
 //
 //	A launch deletes another launch's checkpoint or model only when it has come at least as far
-//	in the same training, or when the user has deleted that training's job.
+//	in the same training. Everything else stays until the user deletes its folder.
 //
 // Two jobs are the same training if they have the same name, settings and data. Neither the way in which a job has ended
 // nor its age matters. removeSuperseded enforces the invariant, and removeDataCopies touches no checkpoint or model.
@@ -64,14 +64,15 @@ func (f *first) removeSuperseded(keep, succeeded bool) {
 		followsIt := succeeded && slices.Contains(predecessors, path)
 		// A launch that fails before its first checkpoint leaves a folder too, once for every attempt.
 		retriesIt := strings.HasPrefix(filepath.Base(path), f.statePrefix()) && !hasSeeds(path)
+
 		switch {
-		case err != nil: // The launch has not started its coordinator, or ours has already warned about the folder.
-		case !hasEnded(path, presumedDead): // The launch was only just starting, and had no lease yet.
-		case ahead > 0: // This case is the invariant. The next one only leaves the empty folders of other commands alone.
+		case err != nil: // The other launch has not started its coordinator, or ours has already warned about the folder.
+		case !hasEnded(path, presumedDead): // The other launch was only just starting, and had no lease yet.
+		case ahead > 0: // This case enforces the invariant.
 			if followsIt {
 				f.log.Printf("%s keeps a training that this launch has not finished; delete that folder if you no longer need it", path)
 			}
-		case reached > 0 || followsIt || retriesIt:
+		case reached > 0 || followsIt || retriesIt: // Leave the empty folders of other commands alone.
 			removeInvitation(f.Dir, path)
 			if err := os.RemoveAll(path); err != nil {
 				f.log.Printf("warning: could not remove the state of an earlier launch: %v", err)

@@ -35,7 +35,7 @@ type outcome struct {
 	training
 	steps   int
 	phase   cluster.Phase
-	deleted bool // The user has deleted the job.
+	deleted bool // The user or a command has deleted the job.
 }
 
 func (o outcome) isSaved() bool { return o.steps > 0 && !o.deleted }
@@ -61,7 +61,7 @@ func (l *modelLaunch) replaces(other *modelLaunch, theirs outcome) bool {
 	}
 	return slices.ContainsFunc(l.outcomes, func(own outcome) bool {
 		lasts := l.failed || own.steps == finished // A launch that succeeds deletes its own checkpoints.
-		return own.training == theirs.training && (own.deleted || lasts && own.steps >= theirs.steps)
+		return own.training == theirs.training && (own.deleted || lasts) && own.steps >= theirs.steps
 	})
 }
 
@@ -81,12 +81,14 @@ func (s *sweep) must(err error) {
 	}
 }
 
+// want checks whether a path exists. A leftover is reported only once and does not end the test, so that it cannot hide a
+// loss in a later sequence.
 func (s *sweep) want(path string, exists bool) {
 	s.Helper()
 	if _, err := os.Stat(path); exists {
 		s.must(err)
-	} else if err == nil {
-		s.must(fmt.Errorf("%s is left behind", path))
+	} else if err == nil && !s.Failed() {
+		s.Errorf("%s is left behind, after\n%s", path, strings.Join(s.history, "\n"))
 	}
 }
 
@@ -137,14 +139,14 @@ func (s *sweep) publish(l *modelLaunch) {
 			ID: fmt.Sprint(o.name, "-", i+1), Number: uint64(i + 1), Name: o.name, Spec: fmt.Append(nil, "seed: ", o.seed),
 			Supervised: o.callbacks, Phase: o.phase, Epochs: 1, StepsPerEpoch: finished,
 		}
-		if o.deleted {
-			deleted = fmt.Appendf(deleted, "%s/%t\n", j.Identity(), j.Supervised)
-			continue
-		}
 		if o.steps == finished {
 			j.Model, j.Call.Collected = cluster.Blob{SHA256: o.name, Size: 1}, s.IntN(4) > 0
 		} else if o.steps > 0 {
 			j.Checkpoints = []cluster.Checkpoint{{Cursor: cluster.Cursor{Step: int64(o.steps)}, SHA256: o.name, Stored: true}}
+		}
+		if o.deleted {
+			deleted = fmt.Appendf(deleted, "%s/%t %d\n", j.Identity(), j.Supervised, j.SavedSteps())
+			continue
 		}
 		if o.isSaved() {
 			s.must(os.WriteFile(l.file(o.name), nil, 0o600))
@@ -173,16 +175,18 @@ func (s *sweep) end(l *modelLaunch) {
 	l.closeState(l.failed, !l.failed)
 
 	s.launches = slices.DeleteFunc(s.launches, func(other *modelLaunch) bool {
-		isAhead := func(o outcome) bool { return o.isSaved() && !l.replaces(other, o) }
+		_, err := os.Stat(other.state.path)
+		ahead := slices.IndexFunc(other.outcomes, func(o outcome) bool { return o.isSaved() && !l.replaces(other, o) })
 		switch {
 		case other == l:
 			s.want(l.state.path, l.failed)
-		case other.running || slices.ContainsFunc(other.outcomes, isAhead):
+		case ahead >= 0 && err != nil:
+			s.must(fmt.Errorf("%+v is lost: %w", other.outcomes[ahead], err))
+		case other.running || ahead >= 0:
 			s.want(other.state.path, true)
 		case slices.ContainsFunc(other.outcomes, outcome.isSaved):
 			s.want(other.state.path, false) // Folders must not pile up either.
 		}
-		_, err := os.Stat(other.state.path)
 		return err != nil
 	})
 	s.wantSavedFiles()

@@ -61,7 +61,7 @@ func Read(dataDir string) ([]*cluster.Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	return state.Recent(), nil
+	return state.Jobs(), nil
 }
 
 // readLog returns the jobs in a data directory of release 0.11 or older, which published nothing. It replays a copy of
@@ -97,5 +97,5 @@ func readLog(dataDir string) ([]*cluster.Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	return state.Recent(), node.Close()
+	return state.Jobs(), node.Close()
 }

@@ -3,9 +3,9 @@ package siblings
 import (
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/cluster"
@@ -14,24 +14,27 @@ import (
 
 // This file answers the questions that `lockstep run` has about a sibling before and after its own coordinator runs.
 
-// deletedFile is the file in a data directory that lists the trainings of deleted jobs, one on each line.
+// deletedFile is the file in a data directory that has one line for each deleted job, with its training and its saved steps.
 const deletedFile = "deleted-jobs"
 
-// RecordDeletion records that a job has been deleted from the coordinator with the given data directory. The siblings'
-// copies of the job are then not needed either. `lockstep tune`, for example, deletes every trial once it has its result.
+// RecordDeletion records how far a job had come when it was deleted from the coordinator with the given data directory,
+// so that it still counts as progress. `lockstep tune`, for example, deletes every trial once it has its result.
+//
+// A deletion does not mean that the user has given up the training, because commands and the coordinator delete jobs too.
+// A sibling that has come further therefore keeps its copy.
 func RecordDeletion(dataDir string, j *cluster.Job) error {
 	file, err := os.OpenFile(filepath.Join(dataDir, deletedFile), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(file, trainingOf(j))
+	_, err = fmt.Fprintln(file, trainingOf(j), j.SavedSteps())
 	return errors.Join(err, file.Close())
 }
 
-// Deleted returns the trainings of the jobs that have been deleted from the coordinator with the given data directory.
+// Deleted returns one line for each job that has been deleted from the coordinator with the given data directory.
 func Deleted(dataDir string) []string {
 	deleted, _ := os.ReadFile(filepath.Join(dataDir, deletedFile)) // Ignore the error: the file exists only after a deletion.
-	return strings.Fields(string(deleted))
+	return slices.Collect(strings.Lines(string(deleted)))
 }
 
 // trainingOf returns a word that is equal for two jobs if they take the same steps. Callbacks may end a job early, so a
@@ -50,8 +53,11 @@ func Progress(dataDir string, onlyFinished bool) (map[string]int64, error) {
 		}
 	}
 
-	for _, training := range Deleted(dataDir) {
-		steps[training] = math.MaxInt64
+	for _, line := range Deleted(dataDir) {
+		var training string
+		var saved int64
+		_, _ = fmt.Sscan(line, &training, &saved) // Ignore the error: an incomplete line counts as less progress.
+		steps[training] = max(steps[training], saved)
 	}
 	return steps, err
 }
@@ -63,6 +69,8 @@ func (s Sibling) Compare(progress map[string]int64) (reached, ahead int, err err
 		switch saved := j.SavedSteps(); {
 		case saved == 0:
 		case j.Followed: // The job that continues this one holds the training's progress.
+		case j.Archived: // An archived job has lost its data manifests, so no training is known to be the same.
+			ahead++
 		case s.offers(j) && progress[trainingOf(j)] >= saved:
 			reached++
 		default:

@@ -68,7 +68,7 @@ func (f *Finder) jobs() (all []found, warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("warning: the jobs in %s cannot be continued: %v", sibling.DataDir, err))
 		}
 		for _, j := range jobs {
-			if j.SavedSteps() > 0 && !j.Followed {
+			if j.SavedSteps() > 0 && !j.Followed && !j.Archived {
 				all = append(all, found{sibling, j})
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,11 +22,13 @@ type change func(*cluster.Job)
 
 func supervised(j *cluster.Job) { j.Supervised = true }
 func fed(j *cluster.Job)        { j.Fed = true }
+func archived(j *cluster.Job)   { j.Archived = true }
 func collected(j *cluster.Job)  { j.Call.Collected = true }
 func failed(j *cluster.Job)     { j.Phase, j.Error = cluster.Failed, "a file is missing" }
 func otherData(j *cluster.Job)  { j.TrainManifest = []byte("other") }
 
 // jobAt returns a job of 100 steps with a checkpoint at the given step. At step 100, the job has succeeded.
+// A later step belongs to the refit of an unfinished job.
 func jobAt(spec string, step int64, changes ...change) *cluster.Job {
 	j := &cluster.Job{Name: "net", Spec: []byte(spec), Phase: cluster.Running, Epochs: 1, StepsPerEpoch: 100}
 	if step == 100 {
@@ -88,7 +91,7 @@ func relateByText(_ context.Context, op *cluster.Submit, earlier []intake.Earlie
 }
 
 func TestWhichJobIsAdopted(t *testing.T) {
-	const none, finished = 0, 101
+	const none, finished = 0, math.MaxInt64
 	type jobs = []*cluster.Job
 	for name, c := range map[string]struct {
 		theirs, own        jobs
@@ -105,6 +108,8 @@ func TestWhichJobIsAdopted(t *testing.T) {
 		"fewer epochs, but no training is wanted": {theirs: jobs{jobAt("shorter", 10)}, paused: true, want: none},
 		"other data":                              {theirs: jobs{jobAt("a", 10, otherData)}, want: none},
 		"no checkpoint":                           {theirs: jobs{jobAt("a", 0)}, want: none},
+		"a model, and a checkpoint in the refit":  {theirs: jobs{jobAt("a", 150), jobAt("a", 100)}, want: finished},
+		"an archived model":                       {theirs: jobs{jobAt("a", 100, archived)}, want: none},
 		"a model that was received":               {theirs: jobs{jobAt("a", 99), jobAt("a", 100, collected)}, want: finished},
 		"a model, but a checkpoint is wanted":     {theirs: jobs{jobAt("a", 100)}, paused: true, want: none},
 		"a model without its optimizer":           {theirs: jobs{jobAt("a", 100)}, op: cluster.Submit{WithOptimizer: true}, want: none},
@@ -269,6 +274,9 @@ func TestWhatASiblingStillHolds(t *testing.T) {
 		"a model that was not saved":  {jobs{jobAt("a", 100), jobAt("b", 10)}, jobs{jobAt("b", 100)}, 1, 1},
 		"only a common first stage":   {jobs{jobAt("a", 100, collected), jobAt("b", 100, collected)}, jobs{jobAt("a", 100)}, 1, 1},
 		"callbacks of another script": {jobs{jobAt("a", 10, supervised)}, jobs{jobAt("a", 100, supervised)}, 0, 1},
+		"a model against a refit":     {jobs{jobAt("a", 100)}, jobs{jobAt("a", 150)}, 0, 1},
+		"a refit against a model":     {jobs{jobAt("a", 150)}, jobs{jobAt("a", 100)}, 1, 0},
+		"an archived model":           {jobs{jobAt("a", 100, archived), jobAt("b", 100)}, jobs{jobAt("a", 100, archived), jobAt("b", 100)}, 1, 1},
 		"nothing saved":               {jobs{jobAt("b", 0)}, jobs{jobAt("a", 100)}, 0, 0},
 	} {
 		repeated, missing, err := published(t, false, c.theirs...).Compare(progressOf(t, published(t, false, c.own...), false))
@@ -287,7 +295,12 @@ func TestOnlyLastingResultsReplaceASibling(t *testing.T) {
 		t.Fatal(err)
 	}
 	if repeated, _, err := theirs.Compare(progressOf(t, own, true)); repeated != 1 || err != nil {
-		t.Errorf("after the user has deleted the job, %d jobs are repeated, %v; want 1", repeated, err)
+		t.Errorf("after the job was deleted, %d jobs are repeated, %v; want 1", repeated, err)
+	}
+
+	// A search deletes a trial that it has stopped early, but another launch may have trained the same job to its end.
+	if _, missing, err := published(t, false, jobAt("a", 100)).Compare(progressOf(t, own, true)); missing != 1 || err != nil {
+		t.Errorf("after a less advanced job was deleted, %d jobs are missing, %v; want 1", missing, err)
 	}
 }
 
