@@ -6,7 +6,7 @@ import math
 import os
 import shutil
 import sys
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -138,6 +138,7 @@ class Counting(nn.Linear):
     def __init__(self) -> None:
         super().__init__(4, 1)
         self.items, self.window, self.numbers = [], deque(maxlen=900), [0]
+        self.seen, self.history, self.groups = set(), {}, defaultdict(list)
         self.array, self.tensor = np.zeros(1), torch.zeros(())
         self.register_buffer("buffer", torch.zeros(()))
 
@@ -152,6 +153,18 @@ class Counting(nn.Linear):
     def length_of_deque(self) -> Any:
         self.window.append(None)
         return len(self.window)
+
+    def length_of_set(self) -> Any:
+        self.seen.add(object())
+        return len(self.seen)
+
+    def length_of_dict(self) -> Any:
+        self.history[object()] = None
+        return len(self.history)
+
+    def values_of_defaultdict(self) -> Any:
+        self.groups[object()].append(1)
+        return sum(map(len, self.groups.values()))
 
     def last_item(self) -> Any:
         self.numbers.append(self.numbers[-1] + 1)
@@ -185,7 +198,7 @@ def test_a_container_or_a_tensor_as_a_counter(name: str) -> None:
 
     script = Script(module := Counting())
     count = getattr(module, name)
-    with refused("depend on a counter|and the loss depends on it|changes.*buffer|module.tensor is mutated"):
+    with refused("depend on a counter|and the loss depends on it|changes.*buffer"):
         script.save(step=step, epochs=250)
 
 
@@ -207,6 +220,20 @@ def test_containers_and_tensors_that_only_log() -> None:
 
     script, sizes, totals, running, outputs = Script(), list[float](), np.zeros(2), torch.zeros(()), list[Tensor]()
     script.module.register_forward_hook(lambda _module, _inputs, output: outputs.append(output))
+    script.save(step=step, epochs=250)
+
+
+def test_sets_and_dicts_that_only_log_or_cache() -> None:
+    def step(batch: Batch) -> Tensor:
+        seen.add(key := object())
+        history[len(history)] = "step"
+        if len(seen) % 10 == 0:
+            print(len(history), list(history.values()))
+        if key not in cache:
+            cache[key] = 2.0
+        return script.loss(batch) * cache[key]
+
+    script, seen, history, cache = Script(), set[object](), dict[int, str](), dict[object, float]()
     script.save(step=step, epochs=250)
 
 

@@ -374,7 +374,19 @@ def _export(step: Step, batch: Sequence[Tensor]) -> ExportedProgram:
     except GuardOnDataDependentSymNode as error:
         raise DependsOnTensor(line_of(error)) from None
     except Exception as error:
+        # torch.export rejects a tensor that changes in place and asks for a buffer, but a buffer would not help a counter.
+        for variable in step.records:
+            if isinstance(variable.owner, Tensor) and step.metrics.source.names_reach_loss({variable.identifier()}, trusts_calls=True):
+                raise stale(variable.name, "") from error
         raise InvalidJob(f"torch.export cannot capture the module: {_described(error)}") from error
+
+
+def stale(name: str, line: str) -> InvalidJob:
+    """Return the error for a variable that carries a state from one step to the next."""
+    return InvalidJob(
+        f"your training step changes {name}, and the loss depends on it. Workers run no Python code, so the value "
+        f"would never change during the training. Remove the code that changes it{line}"
+    )
 
 
 @contextlib.contextmanager

@@ -4,6 +4,7 @@ import dis
 import inspect
 import operator
 import random
+import re
 import sys
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -41,6 +42,11 @@ class Variable(NamedTuple):
     key: Any
     old: Any
     new: Any
+
+    def identifier(self) -> str:
+        """Return the name as Source knows it: "x" for the variable x and its items, and ".x" for such an attribute."""
+        _, dot, last = re.sub(r"\[.*?\]", "", self.name).rpartition(".")
+        return dot + last
 
     def get(self) -> Any:
         return contents(self.owner).get(self.key, ABSENT)

@@ -18,7 +18,7 @@ from torch import Tensor, nn
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
-from lockstep.torch._capture._export import Step, quiet
+from lockstep.torch._capture._export import Step, quiet, stale
 from lockstep.torch._capture._lines import Call, line_of, lines_that_change, quote
 from lockstep.torch._capture._variables import ELEMENTS, GENERATORS, LIGHTNING, Elements, Snapshot, Variable, same
 from lockstep.torch._capture._wrappers import replaced
@@ -55,7 +55,7 @@ class Trials:
         self._patience = 0.0  # seconds, for a trial on one thread; 0 once one has failed
         self._obstacle = ""  # why one has failed
         self._counters: list[Variable] = []  # of the script, with their values before and after a call
-        self._containers: list[Variable] = []  # lists and arrays that serve as counters
+        self._containers: list[Variable] = []  # lists, sets, dicts and arrays that serve as counters
         self._numbers: list[_iterators.Use] = []  # where each call takes a number from an iterator
         self._has_control = False  # a trial without any condition has had the job's trace
 
@@ -120,7 +120,7 @@ class Trials:
                 f"float(value) directly to the logger. Otherwise move that code to {in_callback()}{question}"
             )
         if reader:
-            raise _suspicion("that counter is a list or an array, which it cannot try for every step", reader)
+            raise _suspicion("that counter is a list, a set, a dict or an array, which it cannot try for every step", reader)
         if failure and suspect:  # they may be from different trials, because a failure hides the lines after it
             raise _suspicion(failure, suspect)
         if not has_finished:
@@ -266,7 +266,7 @@ class Trials:
 
         line = self.first.difference(second)
         if read := [variable.name for variable in changed if isinstance(variable.new, int | float) and self._is_read(variable)]:
-            raise _stale(read[0], line or "")
+            raise stale(read[0], line or "")
         lasting = {id(x) for x in (*snapshot.objects.values(), *(use.iterator for use in earlier))}
         lasting |= {id(x.__self__) for x in snapshot.objects.values() if type(x) is MethodWrapperType}
         self._check_iterators([use for use in uses if id(use.iterator) in lasting], snapshot)
@@ -279,7 +279,7 @@ class Trials:
                 f"randint and bernoulli{line}"
             )
         if tensors_read:
-            raise _stale(*tensors_read)
+            raise stale(*tensors_read)
 
         names = sorted({variable.name for variable in changed if _is_figure(variable)})
         if names and samples_metrics():
@@ -366,13 +366,6 @@ class Trials:
                     "that value changes. That is not supported, because workers run no Python code. Keep the value as a "
                     f"tensor, and use torch.where for conditions{quote(reads[0]) if len(reads) == 1 else ''}{line}"
                 )
-
-
-def _stale(name: str, line: str) -> InvalidJob:
-    return InvalidJob(
-        f"your training step changes {name}, and the loss depends on it. Workers run no Python code, so the value "
-        f"would never change during the training. Remove the code that changes it{line}"
-    )
 
 
 def _suspicion(obstacle: str, line: str) -> InvalidJob:
