@@ -1,10 +1,13 @@
 """A script whose training changes as it goes on is followed, or else stopped with the line that causes it."""
 
+import csv
+import itertools
 import random
 import re
 from collections import deque
 from collections.abc import Callable, Iterator
 from functools import partial, reduce
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -14,7 +17,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.optim import lr_scheduler
-from torch.utils.data import DataLoader, Dataset, RandomSampler, Subset, TensorDataset
+from torch.utils.data import DataLoader, Dataset, IterableDataset, RandomSampler, Subset, TensorDataset, default_collate
 
 import lockstep.torch
 
@@ -369,9 +372,9 @@ def test_only_the_epoch_of_a_dataset_with_set_epoch_may_change_in_silence() -> N
         Script().fit(data=DataLoader(records, 16), on_epoch=lambda epoch: vars(records).update(epoch=9, size=epoch.number), epochs=2)
 
 
-def test_data_that_cannot_be_read_again_get_a_warning() -> None:
+def test_a_change_of_data_that_cannot_be_read_again_is_refused() -> None:
     records = Paced(is_random=True)
-    with pytest.warns(UserWarning, match="attribute Paced.transforms"):
+    with refused("changed the training data .Paced.transforms.*already prefetched"):
         Script().fit(data=DataLoader(records, 16), on_epoch=lambda _: setattr(records, "transforms", [Noise(True)]))
 
 
@@ -544,6 +547,116 @@ def test_a_counter_in_the_dataset(after: int) -> None:
     want, got = train_by_hand(CountingReads(after), 15), Script()
     got.fit(data=DataLoader(Subset(CountingReads(after), range(64)), 16), epochs=15)
     torch.testing.assert_close(got.module.weight, want.module.weight, atol=1e-5, rtol=0)
+
+
+def test_a_counter_in_a_dataset_with_open_files(tmp_path: Path) -> None:
+    class Sequential(CountingReads):
+        """It also counts its position in a file, to save calls of seek."""
+
+        def __init__(self, file: Any, log: Any) -> None:
+            super().__init__(70)
+            self.file, self.log, self.position = file, log, file.seek(0)
+
+        def __getitem__(self, i: int) -> Any:
+            if self.position != i:
+                self.position = self.file.seek(i)
+            self.position += 1
+            print(i, file=self.log)
+            return super().__getitem__(self.file.read(1)[0])
+
+    (tmp_path / "indices").write_bytes(bytes(range(64)))
+    with (tmp_path / "indices").open("rb") as file, (tmp_path / "log").open("w") as log:
+        want, got = train_by_hand(Sequential(file, log), 3), Script()
+        got.fit(data=DataLoader(Sequential(file, log), 16))
+    torch.testing.assert_close(got.module.weight, want.module.weight, atol=1e-5, rtol=0)
+
+
+@pytest.mark.parametrize("has_loader", [True, False])
+def test_an_iterator_in_the_dataset_is_refused(has_loader: bool) -> None:
+    class Curriculum(TensorDataset):
+        turns = itertools.count()
+
+        def __getitem__(self, i: int) -> Any:
+            return X[i] * (0.5 if next(self.turns) > 900 else 1), Y[i]
+
+    with refused("data: the dataset or its collate_fn advances an iterator.*next.self.turns"):
+        Script().save(**{"data": DataLoader(Curriculum(X), 16)} if has_loader else {"data": Curriculum(X), "batch_size": 16})
+
+
+@pytest.mark.parametrize("seeks", [False, True])
+def test_an_iterator_in_the_dataset_may_log_cache_or_follow_a_seek(seeks: bool, tmp_path: Path) -> None:
+    class Lazy(TensorDataset):
+        def __init__(self) -> None:
+            super().__init__(X)
+            self.turns, self.rows, self.cache = itertools.count(), iter(X), list[Tensor]()
+
+        def __getitem__(self, i: int) -> Any:
+            if next(self.turns) % 100 == 0:
+                print("reading", i)
+            while len(self.cache) <= i:
+                self.cache.append(next(self.rows))
+            return self.cache[i], Y[i]
+
+    class Table(TensorDataset):
+        def __getitem__(self, i: int) -> Any:
+            file.seek(3 * i)
+            return X[int(next(reader)[0])], Y[i]
+
+    (tmp_path / "table").write_text("".join(f"{i:02}\n" for i in range(64)))
+    with (tmp_path / "table").open() as file:
+        reader = csv.reader(file)
+        Script().save(data=DataLoader(Table(X) if seeks else Lazy(), 16))
+
+
+class ScaledStream(IterableDataset):
+    def __init__(self) -> None:
+        self.scale, self.phase, self.passes, self.cache = 1.0, "warm-up", 0, dict[int, Tensor]()
+        self.config = {"shift": 0, "best": 0}
+
+    def __iter__(self) -> Iterator[Batch]:
+        print(self.phase)
+        self.passes += 1
+        for i in range(len(X)):
+            yield self.cache.setdefault(i, X[i]) * self.scale + self.config["shift"], Y[i]
+
+    def description(self) -> str:
+        return self.phase
+
+
+def test_a_setting_of_a_prefetched_stream_stops_the_training() -> None:
+    records = ScaledStream()
+    with refused("changed the training data .*scale. after epoch 1.*already prefetched.*once for each stage.*loads the weights after step 4"):
+        Script().fit(data=DataLoader(records, 16), on_epoch=lambda _: setattr(records, "scale", 0.5))
+
+
+@pytest.mark.filterwarnings("ignore:a callback has changed the attribute")
+def test_a_callback_may_change_what_a_prefetched_stream_logs_or_caches() -> None:
+    def on_epoch(_: object) -> None:
+        records.phase, records.passes = "main", 0
+        records.config["best"] += 1
+        records.cache.clear()
+
+    want, got, records = train_by_hand(ScaledStream(), 3), Script(), ScaledStream()
+    got.fit(data=DataLoader(records, 16), on_epoch=on_epoch)
+    torch.testing.assert_close(got.module.weight, want.module.weight, atol=1e-5, rtol=0)
+
+
+@pytest.mark.filterwarnings("ignore:a callback has changed")
+def test_a_callback_may_change_a_module_that_collates_a_prefetched_stream() -> None:
+    class Collating(nn.Linear):
+        gain = 1.0
+
+        def forward(self, x: Tensor) -> Tensor:
+            return super().forward(x) * self.gain
+
+        def collate(self, records: list[Batch]) -> Any:
+            return default_collate(records)
+
+    want, got = Script(Collating(4, 1)), Script(module := Collating(4, 1))
+    module.load_state_dict(want.module.state_dict())
+    want.fit(epochs=2, on_epoch=lambda _: setattr(want.module, "gain", 0.5))
+    got.fit(data=DataLoader(ScaledStream(), 16, collate_fn=module.collate), epochs=2, on_epoch=lambda _: setattr(module, "gain", 0.5))
+    torch.testing.assert_close(module.weight, want.module.weight, atol=1e-5, rtol=0)
 
 
 @pytest.mark.parametrize("draw", [lambda: torch.randn(4), lambda: np.random.normal()])

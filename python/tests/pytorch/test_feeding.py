@@ -136,8 +136,12 @@ def test_a_dataset_with_its_own_generator_is_read_again() -> None:
 
 def test_a_bookmark_that_misleads_is_dropped() -> None:
     def loader() -> D.DataLoader:
-        reads = count()
-        return D.DataLoader(Noisy(lambda: noise() + (next(reads) > 400)), 4)
+        def draw() -> float:
+            reads.append(None)  # a state that the test reads of fit do not recognize
+            return noise() + (len(reads) > 400)
+
+        reads = list[None]()
+        return D.DataLoader(Noisy(draw), 4)
 
     with fed(loader(), epochs=20) as program:
         want = program.ask(120, 0)

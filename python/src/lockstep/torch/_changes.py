@@ -3,9 +3,12 @@
 The rule is to compare before and after: tensors and settings by value, the loss by its trace, and the data by a few records.
 Any difference makes a further job, so a false alarm costs only time.
 
-Some changes are noticed late or never. Streams, and loaders with their own batch_sampler or set_epoch, cannot be read again. A
-change that on_step makes to a variable of an imported module, or to one in __slots__, may be noticed only later. A loader that
-runs during the training can usually change its data without a further job, unless the shapes of its batches change.
+Streams, and loaders with their own batch_sampler or set_epoch, cannot be read again. If such a loader has read ahead, a change
+of its settings stops the training.
+
+Some changes are noticed late or never. A change that on_step makes to a variable of an imported module, or to one in __slots__,
+may be noticed only later. A loader that runs during the training can usually change its data without a further job, unless the
+shapes of its batches change.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -21,6 +24,7 @@ from lockstep._warnings import warn
 from lockstep.torch._capture._modes import following_modes, in_modes, modes_of
 from lockstep.torch._capture._variables import ABSENT, ELEMENTS, Elements, Snapshot, Variable, same
 from lockstep.torch._capture._wrappers import replaced
+from lockstep.torch._feed._counting import first_setting
 from lockstep.torch._feed._layout import checksum
 from lockstep.torch._feed._loader import parts_of
 from lockstep.torch._feed._probe import can_probe, probe
@@ -229,16 +233,25 @@ class Monitor:
             self._records = self._earlier(own) if own and read_ahead else None
 
         if read_ahead and self._records is None and public:
-            warn(
-                f"a callback has changed the attribute {public[0]}, but the change does not affect the batches that fit has "
-                f"already prefetched. To change the data at an exact step, {in_stages()}"
-            )
+            self._check_prefetched(change, [x for x in own if x.name in public])
         elif read_ahead and (self.has_other_data() or (any(self._is_edit(x) for x in own if x.name in public) and self._has_other_records())):
             public = [name for name in public if name != "list"]  # of batches
             change.what.append(f"the training data ({_some(public)})" if public else "the training data")
             change.of_data = True
         if change.of_data:
             change.doubt = _EVALUATION
+
+    def _check_prefetched(self, change: Change, variables: list[Variable]) -> None:
+        """Judge the changed variables of a loader that has read ahead and cannot be read again."""
+        snapshot = Snapshot({"data": {"loader": self._data}}, without=self._job.step.modules())  # a collate_fn may lead to the module
+        if setting := first_setting(variables, snapshot):
+            change.what.append(f"the training data ({setting.name})")
+            change.obstacle = f"fit has already prefetched later batches, and cannot read this loader again. To change its data, {in_stages()}"
+        else:
+            warn(
+                f"a callback has changed the attribute {variables[0].name}, but the change does not affect the batches that fit has "
+                f"already prefetched. To change the data at an exact step, {in_stages()}"
+            )
 
     def _is_edit(self, variable: Variable) -> bool:
         """Report whether a variable may have changed a few records, unlike a setting or a list that is only shuffled."""

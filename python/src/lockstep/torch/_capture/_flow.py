@@ -19,6 +19,7 @@ _Function = ast.FunctionDef | ast.Lambda
 _LOGGING = re.compile(r"p?print|log|log_dict|log_metrics?|debug|info|warn|warning|error|add_scalars?|set_postfix|set_description")
 _REPORTING = re.compile(rf"{_LOGGING.pattern}|append|extend|write|save|exit|breakpoint|set_trace")
 _IN_PLACE = re.compile(r"\.(\w*[^_]_|append|extend)")  # methods that change a tensor or a list
+_ADDING = ("append", "extend", "add", "setdefault")  # methods of containers
 _MAX_CALLERS = 4  # of a helper that is followed
 _COMPREHENSIONS = {"<listcomp>", "<setcomp>", "<dictcomp>", "<genexpr>"}  # they belong to the statement of their caller
 
@@ -81,6 +82,12 @@ class Source:
             name = _name_in_calls(function)
             more |= {name, f"{name}()"}
         return more != names and self.names_reach_loss(more, trusts_calls=trusts_calls)
+
+    def written(self) -> set[str]:
+        """Return the names that the running functions assign, or to which they add items."""
+        functions = self._called(None)
+        adding = (x.value for f in functions for x in ast.walk(f) if isinstance(x, ast.Attribute) and x.attr in _ADDING)
+        return set(map(_name, adding)).union(*map(_targets, functions))
 
     def _called(self, entry: _Function | None) -> list[_Function]:
         """Return entry, the functions that are known to run, and those that any of them names."""

@@ -11,7 +11,7 @@ import torch
 from torch import Tensor
 from torch.utils.data import DataLoader, IterableDataset, default_collate, get_worker_info
 
-from lockstep.torch._feed._counting import Counters
+from lockstep.torch._feed._counting import Counters, advanced_iterators, may_seek
 from lockstep.torch._feed._layout import Place, batch_axes, checksums, fields, same
 from lockstep.torch._feed._seeds import own_snapshot, snapshot, variables_of
 
@@ -26,6 +26,7 @@ class Collation:
     padding: dict[Place, float] = field(default_factory=dict)  # the values with which it pads
     separate: bool = False  # the rows of a record do not depend on the other records, except for padding at their end
     repeats: bool = False  # the records were the same when they were read and collated again, and depend on no counter
+    iterator: str = ""  # a quoted line that advances an iterator, on which the batches depend
 
 
 def _fetch(dataset: Any, indices: Sequence[int]) -> Any:
@@ -92,9 +93,14 @@ def _probe(collate: Callable[[list[Any]], Any], dataset: Any, records: list[Any]
     def read() -> list[Any]:
         return records if isinstance(dataset, IterableDataset) else list(_fetch(dataset, _spread(dataset)))
 
-    counters = Counters(variables_of([dataset, collate]))
-    found = _examine(lambda some: collate([_own(record) for record in some]), list(records), read)
-    found.repeats &= not counters.have_moved()
+    variables = variables_of([dataset, collate])
+    counters = Counters(variables)
+    with advanced_iterators(variables) as lines:
+        found = _examine(lambda some: collate([_own(record) for record in some]), list(records), read)
+
+    if lines and not (found.repeats and may_seek(variables)):
+        found.iterator = lines[0]
+    found.repeats &= not found.iterator and not counters.have_moved()
     return found
 
 

@@ -7,8 +7,8 @@ Records count as fixed if reading all of them moves no generator, and a second r
 even a rare transform. The second finds what draws from elsewhere, such as a generator that is created for each record.
 
 Further test reads let most random loaders show that early. If the loader has num_workers, all tests happen only in its worker
-processes. Otherwise the generators and the counters of the dataset are set back afterwards. An iterator inside the dataset stays
-advanced, so its batches are reproducible but differ from those of the script's own loop.
+processes. Otherwise the generators and the counters of the dataset are set back afterwards. An iterator cannot be set back, so a
+dataset whose records depend on one is refused.
 """
 
 import math
@@ -29,7 +29,7 @@ from torch.utils.data import DataLoader, Dataset, DistributedSampler, IterableDa
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._feed._collation import Collation, examine, worker_options
-from lockstep.torch._feed._counting import Counters
+from lockstep.torch._feed._counting import Counters, advanced_iterators, iterator_refusal, may_seek
 from lockstep.torch._feed._layout import checksums, fields
 from lockstep.torch._feed._seeds import state_reader, variables_of
 
@@ -88,6 +88,8 @@ def of_batches(data: Any, what: str, *, several: bool) -> Source:
     if type(loader).__iter__ is not DataLoader.__iter__:
         return source
     source.collation, batcher = examine(loader), loader.batch_sampler
+    if source.collation.iterator and not loader.num_workers:
+        raise iterator_refusal(what, source.collation.iterator)
     if type(batcher) is not torch_data.BatchSampler or isinstance(loader.dataset, IterableDataset) or source.collation.axes == {}:
         return source
     if source.batches:
@@ -287,8 +289,14 @@ def _chunks(dataset: Any, what: str, watched: bool) -> Iterator[Any]:
         batch = _collated(chunk, what)
         if watched and not stream and start < _RECORDS_AGAIN:
             first = chunk[: _RECORDS_AGAIN - start]
-            again = [dataset[start + i] for i in range(len(first))]
-            if checksums(_collated(first, what)) != checksums(_collated(again, what)):
+            variables = variables_of([] if start else [dataset])
+            with advanced_iterators(variables) as lines:
+                again = [dataset[start + i] for i in range(len(first))]
+
+            repeats = checksums(_collated(first, what)) == checksums(_collated(again, what))
+            if lines and not (repeats and may_seek(variables)):
+                raise iterator_refusal(what, lines[0])
+            if not repeats:
                 raise Varies
         yield batch
 
