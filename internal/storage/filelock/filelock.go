@@ -44,10 +44,23 @@ func TryLock(path string) (io.Closer, error) {
 // answer.
 func Held(path string) bool {
 	lock, err := tryFlock(path)
+	if errors.Is(err, syscall.EROFS) {
+		lock, err = tryReadLock(path)
+	}
 	if unsupported(err) {
 		return Leased(path, maxSkew)
 	}
 	return err != nil || lock.Close() != nil
+}
+
+// tryReadLock takes a shared lock, which needs no write access. It fails while another process holds the exclusive lock,
+// for example outside a container that has mounted the folder read-only.
+func tryReadLock(path string) (io.Closer, error) {
+	lock := flock.New(path, flock.SetFlag(os.O_RDONLY))
+	if locked, err := lock.TryRLock(); !locked {
+		return nil, cmp.Or(err, ErrLocked)
+	}
+	return lock, nil
 }
 
 func tryFlock(path string) (io.Closer, error) {

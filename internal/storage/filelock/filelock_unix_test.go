@@ -33,3 +33,22 @@ func TestLockExcludesEarlierReleases(t *testing.T) {
 		t.Errorf("got %v for a file that an earlier release has locked", err)
 	}
 }
+
+func TestLockIsVisibleWithoutWriteAccess(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "lock")
+	lock, err := TryLock(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := tryReadLock(path); !errors.Is(err, ErrLocked) {
+		t.Errorf("got %v for a locked file", err)
+	}
+
+	if err := lock.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if lock, err = tryReadLock(path); err != nil {
+		t.Fatalf("got %v after the lock was released", err)
+	}
+	_ = lock.Close()
+}
