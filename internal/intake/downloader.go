@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 
+	"go.uber.org/zap"
+
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
@@ -27,6 +29,7 @@ const hubSender = hub.Scheme
 type Downloader struct {
 	store  *blobstore.Store
 	client *hub.Client
+	log    *zap.Logger
 	cache  string // a temporary folder in which the client notes commits and missing files
 
 	mu sync.Mutex // guards the fields below while a child process runs
@@ -42,13 +45,13 @@ type Downloader struct {
 }
 
 // NewDownloader returns a Downloader, which the caller must close. [Intake.FetchModels] and [Intake.Describe] use it if
-// they are called with the returned context.
-func NewDownloader(ctx context.Context, store *blobstore.Store) (context.Context, *Downloader, error) {
+// they are called with the returned context. It logs each file that it downloads.
+func NewDownloader(ctx context.Context, store *blobstore.Store, log *zap.Logger) (context.Context, *Downloader, error) {
 	cache, err := os.MkdirTemp("", "lockstep-hub-")
 	if err != nil {
 		return nil, nil, err
 	}
-	d := &Downloader{store: store, cache: cache, snapshots: map[string]hub.Snapshot{}, paths: map[string]string{}}
+	d := &Downloader{store: store, log: log, cache: cache, snapshots: map[string]hub.Snapshot{}, paths: map[string]string{}}
 
 	config := hub.AnonymousConfig(os.Getenv, cache)
 	config.Notice = func(note string) { d.Notes = append(d.Notes, note) }
@@ -169,6 +172,7 @@ func (d *Downloader) fetch(ctx context.Context, s hub.Snapshot, name string) (st
 		if err := cmp.Or(err, d.store.NoteSender(hubSender, f)); err != nil {
 			return "", err
 		}
+		d.log.Info("downloaded a file of a model", zap.Stringer("model", s.Ref()), zap.String("file", name), zap.Int64("bytes", f.Size))
 	}
 
 	file, err := d.store.OpenUnverified(f)

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"testing"
 
+	"go.uber.org/zap"
+
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
@@ -44,7 +46,7 @@ func slowDownloader(t *testing.T, between func(context.Context)) context.Context
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, d, err := NewDownloader(t.Context(), store)
+	ctx, d, err := NewDownloader(t.Context(), store, zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}

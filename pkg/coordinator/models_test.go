@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -156,7 +158,8 @@ func TestOutageOfTheHubIsNotTheJobsFault(t *testing.T) {
 
 func TestCoordinatorDownloadsModels(t *testing.T) {
 	h := serveHub(t)
-	g, c := hubGroup(t, func(c *Config) { c.DownloadModels = true })
+	core, logs := observer.New(zap.InfoLevel)
+	g, c := hubGroup(t, func(c *Config) { c.DownloadModels, c.Log = true, zap.New(core) })
 	check := func(t *testing.T, ctx context.Context, r *pb.SubmitRequest) *intake.Checked {
 		t.Helper()
 		op, err := c.checker.Check(ctx, r)
@@ -189,6 +192,11 @@ func TestCoordinatorDownloadsModels(t *testing.T) {
 			if requests := h.take(); slices.Contains(requests, "GET model.safetensors") != downloads {
 				t.Errorf("the hub received %q", requests)
 			}
+		}
+
+		weights := logs.FilterField(zap.String("file", "model.safetensors")).FilterFieldKey("user").All()
+		if len(weights) != 1 || weights[0].ContextMap()["model"] != "hf://tiny/bert@"+hubtest.Commit {
+			t.Errorf("want one line with the user and the model in the log, got %v", weights)
 		}
 	})
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
@@ -19,7 +20,7 @@ import (
 // receiveWithModels downloads the job's models from the Hugging Face Hub, and then validates the job as if its user had
 // uploaded them. The workers and the other coordinators thus never contact the hub.
 func (c *Checker) receiveWithModels(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
-	downloading, d, err := intake.NewDownloader(ctx, c.Files.Blobs)
+	downloading, d, err := intake.NewDownloader(ctx, c.Files.Blobs, c.Log.With(zap.String("user", auth.UserOf(ctx).Name)))
 	if err != nil {
 		return nil, err
 	}

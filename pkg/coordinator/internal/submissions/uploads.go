@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/jobcheck"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -116,7 +118,7 @@ func (s *uploadsServer) Describe(ctx context.Context, r *pb.DescribeUploadReques
 
 	var d *intake.Downloader
 	if s.Checker.DownloadModels {
-		if ctx, d, err = intake.NewDownloader(ctx, s.Files.Blobs); err != nil {
+		if ctx, d, err = intake.NewDownloader(ctx, s.Files.Blobs, s.Log.With(zap.String("user", auth.UserOf(ctx).Name))); err != nil {
 			return nil, s.Status(err)
 		}
 		defer d.Close()
