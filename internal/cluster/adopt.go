@@ -24,7 +24,8 @@ type Adoption struct {
 }
 
 // Portable returns a copy of the job without anything that depends on its cluster's workers. An unfinished job becomes
-// a cancelled one, and keeps only the checkpoint that the coordinators have stored.
+// a cancelled one, and keeps only the checkpoint that the coordinators have stored. Its position and its history end at
+// that checkpoint, because the later epochs will be trained again.
 func (j *Job) Portable() *Job {
 	out := *j
 	out.Members, out.Abandoned, out.Checkpoints = nil, nil, nil
@@ -38,6 +39,8 @@ func (j *Job) Portable() *Job {
 		out.Checkpoints = []Checkpoint{{Cursor: k.Cursor, SHA256: k.SHA256, Bytes: k.Bytes, Since: k.Since, Complete: true, Stored: true}}
 		out.Reached = k.Cursor
 	}
+	out.Cursor = out.Reached
+	out.History = slices.Clip(j.History[:len(j.History)-len(Since(j.History, int(out.Cursor.Epoch)))])
 	return &out
 }
 
@@ -46,8 +49,7 @@ func (j *Job) Portable() *Job {
 // checkpoint, because the new settings may lead to other results.
 func (j *Job) WithSettings(o *Submit, checkpoint Blob) *Job {
 	out := j.Portable()
-	out.Checkpoints[0].SHA256, out.Cursor = checkpoint.SHA256, out.Reached
-	out.History = j.History[:len(j.History)-len(Since(j.History, int(out.Cursor.Epoch)))]
+	out.Checkpoints[0].SHA256 = checkpoint.SHA256
 	out.Provenance.Fallbacks, out.Provenance.VerifyAll = nil, o.VerifyAll
 
 	out.Settings, out.Epochs, out.MinLevel = o.Settings, o.Epochs, o.MinLevel

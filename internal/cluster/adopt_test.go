@@ -61,3 +61,12 @@ func TestAdoptedModelIsCollectedAgain(t *testing.T) {
 		t.Errorf("the files for a later launch (-want +got):\n%s", diff)
 	}
 }
+
+func TestPortableJobEndsAtItsCheckpoint(t *testing.T) {
+	saved := Cursor{Epoch: 2, Step: 5}
+	j := &Job{Phase: Running, Cursor: Cursor{Epoch: 4}, Checkpoints: []Checkpoint{{Cursor: saved, Stored: true}}}
+	j.History = []EpochResult{{Epoch: 0}, {Epoch: 1}, {Epoch: 2}, {Epoch: 3}}
+	if got := j.Portable(); got.Cursor != saved || len(got.History) != 2 {
+		t.Errorf("the job is at %v with %d epochs, want %v with 2", got.Cursor, len(got.History), saved)
+	}
+}
