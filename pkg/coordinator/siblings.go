@@ -13,6 +13,9 @@ type Sibling struct {
 	// are jobs with callbacks or with batches from a loader continued, because their settings and data do not fully
 	// describe them.
 	SameScript bool
+	// WorkerCheckpoints lists the checkpoint folders that the sibling's workers have left on this machine. If they were
+	// killed, these may hold newer checkpoints than DataDir does.
+	WorkerCheckpoints []string
 }
 
 // Progress returns how many steps of each training the stopped coordinator with the given data directory has saved, for

@@ -134,6 +134,9 @@ func (c *Conn) reportAttached(answer *pb.SubmitResponse) {
 	switch {
 	case answer.GetFinished():
 		pipe.Notify(c.on.Log, "attached to %s, an earlier job with the same settings and data that has already finished; collecting its result instead of training again", answer.JobId)
+	case answer.GetAttached() && c.on.Launch != nil:
+		// A launch also continues a job whose settings have changed, in which case the cluster adds a note.
+		pipe.Notify(c.on.Log, "attached to %s, an earlier job that has not finished; continuing it instead of starting a new job", answer.JobId)
 	case answer.GetAttached():
 		pipe.Notify(c.on.Log, "attached to %s, an earlier job with the same settings and data that has not finished; continuing it instead of starting a new job", answer.JobId)
 	}

@@ -184,7 +184,7 @@ func TestLaunchLosesNoWork(t *testing.T) {
 		return s.startRank([]string{"EPOCHS=" + epochs}, "run", "sh", "-c", "exec lockstep train job.yaml --set epochs=$EPOCHS")
 	}
 	sweep("100000").prints("epoch +1/").signal(syscall.SIGTERM).ends(130)
-	sweep("1").ends(0, "keeps a training that this launch has not finished", "!keeps the state")
+	sweep("1").ends(0, "keeps a checkpoint or a finished model", "!keeps the state")
 	sweep("100000").prints("attached to rows-1").signal(syscall.SIGTERM).ends(130)
 
 	// A job that diverges does not cost the model of the next one.

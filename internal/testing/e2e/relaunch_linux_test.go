@@ -92,7 +92,7 @@ exit $1
 	allEnd(s.launch(2, "run", "sh", "script.sh", "1"), 1, "keeps the state")
 
 	// One machine would get another plan, and so another job.
-	allEnd(s.launch(1, "run", "sh", "script.sh", "0"), 0, `(?s)(another launch has finished this job.*){2}`, "!running", "!keeps (the state|a training)")
+	allEnd(s.launch(1, "run", "sh", "script.sh", "0"), 0, `(?s)(another launch has finished this job.*){2}`, "!running", "!keeps (the state|a checkpoint)")
 	s.same("first0", "first1")
 	s.same("second0", "second1")
 	s.awaitClean()
@@ -110,7 +110,7 @@ func TestRelaunchWithMoreEpochs(t *testing.T) {
 	cosine := train("cosine", "--epochs", "1000", "--set", "schedule=cosine")
 	s.startRank(nil, cosine...).prints(trains).signal(syscall.SIGTERM).ends(130, "starting from the beginning", "different learning rate")
 
-	s.startRank(nil, train("got", "--epochs", "21")...).ends(0, continues, `epoch +21/21`)
+	s.startRank(nil, train("got", "--epochs", "21")...).ends(0, continues, `epoch +21/21`, "settings have changed", "!same settings")
 	s.start("train", "job.yaml", "--epochs", "21", "--out", "want").ends(0)
 	s.same("want", "got")
 	s.wantStates(2) // Both earlier jobs could be points of a sweep.
@@ -136,7 +136,7 @@ func TestRelaunchContinuesATrial(t *testing.T) {
 
 	line := slices.Concat([]string{"run", "lockstep"}, tune, []string{"--out", "got"})
 	s.startRank(nil, line...).awaitCheckpoint().signal(syscall.SIGTERM).ends(130, "keeps the state")
-	s.startRank(nil, line...).ends(0, "attached to rows-1", "!keeps (the state|a training)")
+	s.startRank(nil, line...).ends(0, "attached to rows-1", "!keeps (the state|a checkpoint)")
 	s.same("want", "got")
 	s.awaitClean()
 }

@@ -6,16 +6,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/connection/launchenv"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 )
 
-// This file holds all code that deletes anything in the state folders. It keeps one invariant:
+// This file holds all code that deletes anything that another launch has left. It keeps one invariant:
 //
 //	A launch deletes another launch's checkpoint or model only when it has come at least as far
 //	in the same training. Everything else stays until the user deletes its folder.
 //
 // Two jobs are the same training if they have the same name, settings and data. Neither the way in which a job has ended
 // nor its age matters. removeSuperseded enforces the invariant, and removeDataCopies touches no checkpoint or model.
+// removeAbandonedScratch deletes the checkpoints of a killed worker only after their state folder is gone.
 
 // closeState ends the launch's use of the state folders, after its coordinator has stopped. It deletes the launch's own
 // folder unless keep is set.
@@ -70,7 +72,7 @@ func (f *first) removeSuperseded(keep, succeeded bool) {
 		case !hasEnded(path, presumedDead): // The other launch was only just starting, and had no lease yet.
 		case ahead > 0: // This case enforces the invariant.
 			if followsIt {
-				f.log.Printf("%s keeps a training that this launch has not finished; delete that folder if you no longer need it", path)
+				f.log.Printf("%s keeps a checkpoint or a finished model that this launch has not replaced; delete that folder if you no longer need it", path)
 			}
 		case reached > 0 || followsIt || retriesIt: // Leave the empty folders of other commands alone.
 			removeInvitation(f.Dir, path)
@@ -98,6 +100,39 @@ func (f *first) removeDataCopies() {
 			for _, file := range copies {
 				_ = os.RemoveAll(file) // Ignore the error: at worst, the disk space stays in use.
 			}
+		}
+	}
+}
+
+// removeAbandonedScratch deletes the scratch folders that killed ranks have left on this machine.
+//
+// A killed worker may have saved checkpoints that it had not yet uploaded to its coordinator. These count as part of the
+// launch's state folder, so they stay for as long as that folder does.
+func removeAbandonedScratch() {
+	for _, path := range scratchFolders() {
+		abandoned, err := lockDir(path)
+		if err != nil {
+			continue
+		}
+		if _, err := os.Stat(stateOf(path)); os.IsNotExist(err) {
+			abandoned.remove()
+			continue
+		}
+
+		// The lock of a file system without locks is a lease, whose folder has a longer name.
+		removeAllExcept(path, hostFile, stateFile, workerDir, launchenv.LockFile)
+		removeAllExcept(filepath.Join(path, workerDir), checkpointsDir)
+		abandoned.release()
+	}
+}
+
+// removeAllExcept deletes the entries of a folder whose names begin with none of the given prefixes. It ignores errors,
+// because at worst the disk space stays in use.
+func removeAllExcept(dir string, prefixes ...string) {
+	entries, _ := os.ReadDir(dir)
+	for _, entry := range entries {
+		if !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(entry.Name(), prefix) }) {
+			_ = os.RemoveAll(filepath.Join(dir, entry.Name()))
 		}
 	}
 }

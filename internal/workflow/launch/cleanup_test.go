@@ -216,6 +216,8 @@ func TestLaunchesDeleteOnlyWhatTheyHaveReached(t *testing.T) {
 		}
 	}
 
+	t.Setenv("TMPDIR", dir)
+
 	for seed := range tier.Pick(60, 2000) {
 		s := &sweep{T: t, Rand: rand.New(rand.NewPCG(uint64(seed), 0)), dir: filepath.Join(dir, fmt.Sprint("seed", seed))}
 		s.must(os.Mkdir(s.dir, 0o700))

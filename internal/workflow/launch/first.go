@@ -108,6 +108,7 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 
 	_ = os.RemoveAll(f.access.dir) // Ignore the error: only this user can read the folder.
 	f.closeState(keep, succeeded)
+	removeAbandonedScratch() // The state folders that have just been deleted no longer protect any checkpoints.
 	return code, err
 }
 
@@ -242,6 +243,7 @@ func (f *first) runLocalMember(ctx context.Context, rank int, ip string) {
 		return
 	}
 	defer m.scratch.remove()
+	m.stateDir = f.Dir
 	m.ip, m.coordinatorAt = ip, func(int) string { return f.cluster.Address }
 
 	near, far := net.Pipe()

@@ -193,6 +193,40 @@ func TestScratchOfKilledRankIsRemoved(t *testing.T) {
 	}
 }
 
+func TestCheckpointsOfKilledWorkerLastAsLongAsItsState(t *testing.T) {
+	for _, variable := range []string{"TMPDIR", "TMP"} {
+		t.Setenv(variable, t.TempDir())
+	}
+	config := Config{Dir: t.TempDir(), Command: []string{"train"}}
+	state := mustCreateState(t, config)
+	killed, err := openScratch()
+	checkpoints, cache := filepath.Join(killed.path, workerDir, checkpointsDir), filepath.Join(killed.path, workerDir, "cache")
+	if err := errors.Join(err, os.MkdirAll(checkpoints, 0o700), os.Mkdir(cache, 0o700),
+		os.WriteFile(filepath.Join(killed.path, stateFile), []byte(state.path), 0o600), state.lease.Close()); err != nil {
+		t.Fatal(err)
+	}
+	killed.release()
+
+	removeAbandonedScratch()
+	if _, err := os.Stat(checkpoints); err != nil {
+		t.Errorf("the checkpoints are lost: %v", err)
+	}
+	if _, err := os.Stat(cache); err == nil {
+		t.Error("the cache is still there")
+	}
+	if left := config.siblings("")[0].WorkerCheckpoints; len(left) != 1 || left[0] != checkpoints {
+		t.Errorf("the next launch finds %q, want %s", left, checkpoints)
+	}
+
+	if err := os.RemoveAll(state.path); err != nil {
+		t.Fatal(err)
+	}
+	removeAbandonedScratch()
+	if _, err := os.Stat(killed.path); err == nil {
+		t.Error("the scratch folder has outlasted its state folder")
+	}
+}
+
 func TestInvitationIsPrivate(t *testing.T) {
 	f := finder{config: Config{Dir: t.TempDir(), Command: []string{"train"}}}
 	path, want := f.config.invitationPath(), invitation{"first:7400", "secret"}

@@ -40,7 +40,7 @@ func runMember(ctx context.Context, c Config) (int, error) {
 	}
 	defer m.scratch.remove()
 
-	m.hello.Launch = c.launchID()
+	m.hello.Launch, m.stateDir = c.launchID(), c.Dir
 	first, log := finder{config: c, scratch: m.scratch.path}, newLog(c.Log)
 	for patience := c.Wait; ; {
 		conn, host, err := first.find(ctx, first.dial, patience, log)
@@ -83,6 +83,8 @@ type member struct {
 	cluster string // cluster is the start.Cluster for which the worker has last run.
 	log     io.Writer
 
+	// stateDir is Config.Dir. It is empty on a machine that the first rank has reached over ssh.
+	stateDir string
 	// ip is the address at which other workers reach this one.
 	ip string
 	// coordinatorAt returns the address at which this machine reaches a port of the first rank.
@@ -160,7 +162,14 @@ func (m *member) serve(ctx context.Context, l *link) (end, error) {
 func (m *member) startWorker(ctx context.Context, s start, lost <-chan struct{}) (stop func(), err error) {
 	// A new first rank has a new cluster, which would take the worker's records of the old one for a lost backup.
 	if s.Cluster != m.cluster {
-		if err := os.RemoveAll(filepath.Join(m.scratch.path, "worker")); err != nil {
+		if err := os.RemoveAll(filepath.Join(m.scratch.path, workerDir)); err != nil {
+			return nil, err
+		}
+		state, err := filepath.Abs(filepath.Join(m.stateDir, s.Cluster))
+		if err == nil {
+			err = os.WriteFile(filepath.Join(m.scratch.path, stateFile), []byte(state), 0o600)
+		}
+		if err != nil {
 			return nil, err
 		}
 		m.cluster = s.Cluster
@@ -183,7 +192,7 @@ func (m *member) startWorker(ctx context.Context, s start, lost <-chan struct{})
 		},
 	})
 	if err == nil {
-		err = cluster.StartWorker("worker", hostPort(m.ip, s.Port), "")
+		err = cluster.StartWorker(workerDir, hostPort(m.ip, s.Port), "")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("start the worker of %s: %w", s.Name, err)
@@ -198,7 +207,7 @@ func (m *member) startWorker(ctx context.Context, s start, lost <-chan struct{})
 		cancel()
 		supervising.Wait()
 
-		worker := cluster.Process("worker")
+		worker := cluster.Process(workerDir)
 		supervising.Go(func() { _ = cluster.Stop() }) // Ignore the error. Stop fails only if the worker cannot be killed.
 		select {
 		case <-worker.Done():

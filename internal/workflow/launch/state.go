@@ -169,10 +169,12 @@ func (c Config) earlierRuns() []string {
 
 // siblings returns the coordinators' data of all other launches in Config.Dir, given this launch's state folder.
 func (c Config) siblings(own string) (all []coordinator.Sibling) {
-	earlier := c.earlierRuns()
+	earlier, left := c.earlierRuns(), workerCheckpoints()
 	for _, path := range dirsWithPrefix(c.Dir, filePrefix) {
 		if path != own {
-			all = append(all, coordinator.Sibling{DataDir: filepath.Join(path, coordinatorDir), SameScript: slices.Contains(earlier, path)})
+			all = append(all, coordinator.Sibling{
+				DataDir: filepath.Join(path, coordinatorDir), SameScript: slices.Contains(earlier, path), WorkerCheckpoints: left[filepath.Base(path)],
+			})
 		}
 	}
 	return all

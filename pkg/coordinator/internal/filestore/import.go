@@ -30,17 +30,17 @@ func (s *Store) Import(ctx context.Context, dataDir string, blobs []cluster.Blob
 	return s.Blobs.AdoptAll(ctx, files, func(hash string) string { return PathIn(dataDir, hash) })
 }
 
-// ImportCheckpoint is like Import, for a checkpoint that another job continues. Workers accept only the checkpoints of
-// their own job, so it stores and returns a copy that has the given digest of that job.
-func (s *Store) ImportCheckpoint(ctx context.Context, dataDir string, old cluster.Blob, job string) (cluster.Blob, error) {
-	file, err := os.Open(PathIn(dataDir, old.SHA256))
+// ImportCheckpoint is like Import, for the checkpoint at path, which another job continues. Workers accept only the
+// checkpoints of their own job, so it stores and returns a copy that has the given digest of that job.
+func (s *Store) ImportCheckpoint(ctx context.Context, path string, size int64, job string) (cluster.Blob, error) {
+	file, err := os.Open(path)
 	if err != nil {
 		return cluster.Blob{}, err
 	}
 	defer file.Close() // Ignore the error: the file was only read.
 
-	content, hash, err := checkpoint.Relabel(io.NewSectionReader(file, 0, old.Size), job)
-	copied := blobstore.File{SHA256: hash, Size: old.Size}
+	content, hash, err := checkpoint.Relabel(io.NewSectionReader(file, 0, size), job)
+	copied := blobstore.File{SHA256: hash, Size: size}
 	if err == nil {
 		err = s.outputs.pinUnreferenced(copied)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 )
 
 // Adopt looks for a sibling's job that op can continue. If there is one, Adopt copies its files and sets op.Adopts. It
@@ -114,13 +115,22 @@ func (f *Finder) candidates(ctx context.Context, op *cluster.Submit, paused bool
 // take copies the files of a candidate, and returns the record with which op continues it.
 func (f *Finder) take(ctx context.Context, op *cluster.Submit, j candidate) (*cluster.Job, error) {
 	portable := j.Portable()
+	k := portable.Floor()
 	if j.Edited {
-		k := portable.Floor()
-		copied, err := f.ImportCheckpoint(ctx, j.DataDir, cluster.Blob{SHA256: k.SHA256, Size: k.Bytes}, intake.JobDigest(op))
+		path := cmp.Or(j.workerFile, filestore.PathIn(j.DataDir, k.SHA256))
+		copied, err := f.ImportCheckpoint(ctx, path, k.Bytes, intake.JobDigest(op))
 		return j.Job.WithSettings(op, copied), err
 	}
 
-	if err := f.Import(ctx, j.DataDir, portable.Blobs()); err != nil {
+	if j.workerFile != "" {
+		earlier := *op
+		earlier.Spec = j.text
+		copied, err := f.ImportCheckpoint(ctx, j.workerFile, k.Bytes, intake.JobDigest(&earlier))
+		if err != nil {
+			return nil, err
+		}
+		k.SHA256 = copied.SHA256
+	} else if err := f.Import(ctx, j.DataDir, portable.Blobs()); err != nil {
 		return nil, err
 	}
 	op.Spec = j.text // Keep the earlier job file, because the checkpoint records under which one it was saved.
@@ -155,7 +165,7 @@ func (j candidate) describe() string {
 	if j.Phase == cluster.Succeeded {
 		return "another launch has finished this job, so its model is taken from " + j.DataDir
 	}
-	text := fmt.Sprintf("the job continues from step %d, which another launch has saved in %s", j.SavedSteps(), j.DataDir)
+	text := fmt.Sprintf("the job continues from step %d, which another launch has saved in %s", j.SavedSteps(), cmp.Or(j.workerFile, j.DataDir))
 	if j.Edited {
 		text += "; the settings have changed, but that does not affect the finished steps"
 	}

@@ -66,9 +66,10 @@ func Progress(dataDir string, onlyFinished bool) (map[string]int64, error) {
 func (s Sibling) Compare(progress map[string]int64) (reached, ahead int, err error) {
 	jobs, err := Read(s.DataDir)
 	for _, j := range jobs {
-		switch saved := j.SavedSteps(); {
+		continues := func(next *cluster.Job) bool { return next.Follows.Job == j.ID && next.SavedSteps() > 0 }
+		switch saved := s.withWorkerCheckpoint(j).SavedSteps(); {
 		case saved == 0:
-		case j.Followed: // The job that continues this one holds the training's progress.
+		case j.Followed && slices.ContainsFunc(jobs, continues): // A later job holds the training's progress.
 		case j.Archived: // An archived job has lost its data manifests, so no training is known to be the same.
 			ahead++
 		case s.offers(j) && progress[trainingOf(j)] >= saved:

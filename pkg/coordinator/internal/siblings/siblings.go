@@ -9,7 +9,7 @@
 //   - When a job is submitted, the coordinator reads what its siblings have published. It picks the most advanced job
 //     with the same settings and data, and copies that job's checkpoint or model. Such files never change, and are
 //     verified by their hashes. The checkpoint of a job with other settings is used too, if the difference does not
-//     affect the finished steps.
+//     affect the finished steps. So is a newer checkpoint that a killed worker has left on this machine.
 //   - When the coordinator has stopped, its launch asks which siblings it has caught up with, and deletes those
 //     (review.go).
 //
@@ -27,14 +27,16 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/filestore"
 )
 
 // Sibling is the data directory of another coordinator. coordinator.Sibling documents its fields.
 type Sibling struct {
-	DataDir    string
-	SameScript bool
+	DataDir           string
+	SameScript        bool
+	WorkerCheckpoints []string
 }
 
 // Finder finds jobs in the siblings of one coordinator. A nil Finder finds nothing.
@@ -44,8 +46,8 @@ type Finder struct {
 	Own func() []*cluster.Job
 	// Import copies files from a sibling's data directory into this coordinator's store.
 	Import func(ctx context.Context, dataDir string, files []cluster.Blob) error
-	// ImportCheckpoint copies a checkpoint for the job with the given digest, and returns the copy.
-	ImportCheckpoint func(ctx context.Context, dataDir string, old cluster.Blob, job string) (cluster.Blob, error)
+	// ImportCheckpoint copies the checkpoint at a path for the job with the given digest, and returns the copy.
+	ImportCheckpoint func(ctx context.Context, path string, size int64, job string) (cluster.Blob, error)
 	// Relate compares a new job with earlier ones. Each call starts a child process.
 	Relate func(ctx context.Context, op *cluster.Submit, earlier []intake.Earlier) ([]intake.Relation, error)
 }
@@ -54,6 +56,29 @@ type Finder struct {
 type found struct {
 	Sibling
 	*cluster.Job
+	// workerFile is the path of the job's checkpoint if only a worker has it, and is empty otherwise.
+	workerFile string
+}
+
+// withWorkerCheckpoint returns a job with the newest checkpoint that the sibling's workers have left, as if its
+// coordinator had stored that checkpoint. If the workers have nothing newer, it returns the job unchanged.
+func (s Sibling) withWorkerCheckpoint(j *cluster.Job) found {
+	best := found{Sibling: s, Job: j}
+	for _, dir := range s.WorkerCheckpoints {
+		// A rollback changes the job's key, so the checkpoints that it has discarded are not listed.
+		entries, _ := checkpoint.List(dir, j.Key) // Ignore the error: the coordinator's checkpoint is used instead.
+		if len(entries) == 0 || j.Phase == cluster.Succeeded {
+			continue
+		}
+
+		newest, later := entries[0], *j
+		at := cluster.Cursor{Epoch: int32(newest.Cursor.Epoch), Step: int64(newest.Cursor.Step)}
+		later.Checkpoints = []cluster.Checkpoint{{Cursor: at, Bytes: newest.Bytes, Since: j.EditionSince, Stored: true}}
+		if later.SavedSteps() > best.SavedSteps() {
+			best = found{s, &later, newest.Path}
+		}
+	}
+	return best
 }
 
 // jobs returns the siblings' jobs that have a checkpoint or a model, the best first. It also returns a warning for each
@@ -68,8 +93,16 @@ func (f *Finder) jobs() (all []found, warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("warning: the jobs in %s cannot be continued: %v", sibling.DataDir, err))
 		}
 		for _, j := range jobs {
-			if j.SavedSteps() > 0 && !j.Followed && !j.Archived {
-				all = append(all, found{sibling, j})
+			if j.Followed || j.Archived {
+				continue
+			}
+			// The published record of a job with callbacks or a loader may lag behind what they did before a worker's
+			// checkpoint. The coordinator's checkpoint stays on the list, in case the worker's is damaged.
+			if later := sibling.withWorkerCheckpoint(j); later.workerFile != "" && !j.Supervised && !j.Fed {
+				all = append(all, later)
+			}
+			if j.SavedSteps() > 0 {
+				all = append(all, found{Sibling: sibling, Job: j})
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/cluster"
 	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/models/checkpoint"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 )
 
@@ -23,6 +24,8 @@ type change func(*cluster.Job)
 func supervised(j *cluster.Job) { j.Supervised = true }
 func fed(j *cluster.Job)        { j.Fed = true }
 func archived(j *cluster.Job)   { j.Archived = true }
+func followed(j *cluster.Job)   { j.Followed = true }
+func follows(j *cluster.Job)    { j.Follows.Job = "net-1" }
 func collected(j *cluster.Job)  { j.Call.Collected = true }
 func failed(j *cluster.Job)     { j.Phase, j.Error = cluster.Failed, "a file is missing" }
 func otherData(j *cluster.Job)  { j.TrainManifest = []byte("other") }
@@ -61,7 +64,7 @@ func published(t *testing.T, sameScript bool, jobs ...*cluster.Job) Sibling {
 	if err := p.Publish(); err != nil {
 		t.Fatal(err)
 	}
-	return Sibling{p.DataDir, sameScript}
+	return Sibling{DataDir: p.DataDir, SameScript: sameScript}
 }
 
 // finderOf returns a Finder for which copying a file fails with the error that the map has for the file's hash.
@@ -70,8 +73,8 @@ func finderOf(failures map[string]error, own []*cluster.Job, siblings ...Sibling
 		List:   func() []Sibling { return siblings },
 		Own:    func() []*cluster.Job { return own },
 		Import: func(_ context.Context, _ string, files []cluster.Blob) error { return failures[files[0].SHA256] },
-		ImportCheckpoint: func(_ context.Context, _ string, old cluster.Blob, _ string) (cluster.Blob, error) {
-			return cluster.Blob{SHA256: "relabeled " + old.SHA256}, nil
+		ImportCheckpoint: func(_ context.Context, path string, _ int64, _ string) (cluster.Blob, error) {
+			return cluster.Blob{SHA256: "relabeled " + filepath.Base(path)}, failures[path]
 		},
 		Relate: relateByText,
 	}
@@ -277,6 +280,8 @@ func TestWhatASiblingStillHolds(t *testing.T) {
 		"a model against a refit":     {jobs{jobAt("a", 100)}, jobs{jobAt("a", 150)}, 0, 1},
 		"a refit against a model":     {jobs{jobAt("a", 150)}, jobs{jobAt("a", 100)}, 1, 0},
 		"an archived model":           {jobs{jobAt("a", 100, archived), jobAt("b", 100)}, jobs{jobAt("a", 100, archived), jobAt("b", 100)}, 1, 1},
+		"a successor without a save":  {jobs{jobAt("a", 10, followed), jobAt("b", 0, follows)}, jobs{jobAt("a", 0)}, 0, 1},
+		"a successor that has saved":  {jobs{jobAt("a", 10, followed), jobAt("b", 10, follows)}, jobs{jobAt("b", 10)}, 1, 0},
 		"nothing saved":               {jobs{jobAt("b", 0)}, jobs{jobAt("a", 100)}, 0, 0},
 	} {
 		repeated, missing, err := published(t, false, c.theirs...).Compare(progressOf(t, published(t, false, c.own...), false))
@@ -313,6 +318,32 @@ func TestEveryCheckpointIsPublished(t *testing.T) {
 		}
 		if jobs, err := Read(p.DataDir); err != nil || len(jobs) != 1 || jobs[0].SavedSteps() != step {
 			t.Errorf("after step %d: %v, %v", step, jobs, err)
+		}
+	}
+}
+
+func TestCheckpointOfAKilledWorker(t *testing.T) {
+	killed := published(t, false, jobAt("a", 10))
+	killed.WorkerCheckpoints = []string{t.TempDir(), t.TempDir()}
+	saved, err := checkpoint.Save(killed.WorkerCheckpoints[1], "net-1", &checkpoint.State{Cursor: checkpoint.Cursor{Step: 30}})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// If the worker's checkpoint is damaged, the coordinator's is used.
+	for want, failure := range map[int64]error{30: nil, 10: checkpoint.ErrCorrupt} {
+		op := &cluster.Submit{Name: "net", Spec: []byte("a")}
+		if err := finderOf(map[string]error{saved.Path: failure}, nil, killed).Adopt(t.Context(), op, false); err != nil || op.Adopts == nil {
+			t.Fatalf("nothing was adopted: %v", err)
+		}
+		if got := op.Adopts.Job.SavedSteps(); got != want {
+			t.Errorf("the job continues from step %d, want %d", got, want)
+		}
+	}
+
+	for step, want := range map[int64]int{20: 1, 30: 0} {
+		if _, ahead, err := killed.Compare(progressOf(t, published(t, false, jobAt("a", step)), false)); ahead != want || err != nil {
+			t.Errorf("at step %d, %d jobs are ahead, %v; want %d", step, ahead, err, want)
 		}
 	}
 }
