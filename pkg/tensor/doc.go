@@ -147,6 +147,7 @@
 //	engine   Engine itself: threads, memory, checks of arguments, and the limits at which
 //	         operations choose another path
 //	kernels  the inner loops that an instruction set provides, and those in plain Go
+//	weights  the operations that layers call, which choose a kernel by the precision of the weights
 //	gemm     matrix products: gemm_product.go plans one, gemm_split.go splits it among threads,
 //	         gemm_multiply.go chooses the path for a part, and each path has a file;
 //	         gemm_bf16.go reads a bfloat16 B

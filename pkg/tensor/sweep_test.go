@@ -23,8 +23,9 @@ func sweeps() []sweep {
 	return slices.Concat(productSweeps(), convSweeps(), rowSweeps(), elementSweeps(), trainingSweeps(), bf16Sweeps(), int8Sweeps(), mixedSweeps(), layoutSweeps())
 }
 
-// notSwept are the methods of Engine that compute nothing themselves.
-var notSwept = []string{"Close", "Release", "KeepAwake", "ISA", "AMX", "Threads", "Progress", "Spin", "Parallel", "Scratch", "Serialize", "Traffic"}
+// notSwept are the methods of Engine that compute nothing themselves. Those in the second line only choose another one.
+var notSwept = []string{"Close", "Release", "KeepAwake", "ISA", "AMX", "Threads", "Progress", "Spin", "Parallel", "Scratch", "Serialize", "Traffic",
+	"Multiply", "MultiplyAdd", "MultiplyLanes", "Lookup", "Convolve", "ConvolveBack", "ConvolveLanes"}
 
 // TestEveryOperationIsSwept compares the sweeps with the methods of Engine.
 func TestEveryOperationIsSwept(t *testing.T) {

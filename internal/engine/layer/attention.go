@@ -92,10 +92,10 @@ func (l Attention) backward(p *Pass, flags []int32) {
 	n := positions * d
 	dqkv, dheads := p.Scratch()[:3*n], p.Scratch()[3*n:4*n]
 	lanes := p.LanePositions()
-	p.gemmLanesBias(2, dy, p.Keep(1), d, d, lanes)
+	p.gemmLanes(2, p.Grad(3), dy, p.Keep(1), d, d, lanes)
 	p.gemm(dheads, dy, 2, tensor.Gemm{M: positions, N: d, K: d})
 	l.Inner().run(p, sdpaTensors{x: [4][]float32{p.Keep(0)}, dx: [4][]float32{dqkv}, dy: dheads, flags: flags})
-	p.gemmLanesBias(0, dqkv, p.X(0), 3*d, d, lanes)
+	p.gemmLanes(0, p.Grad(1), dqkv, p.X(0), 3*d, d, lanes)
 	if dx := p.DX(0); dx != nil {
 		p.gemm(dx, dqkv, 0, tensor.Gemm{M: positions, N: d, K: 3 * d})
 	}

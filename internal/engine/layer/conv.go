@@ -125,10 +125,13 @@ func (l Conv) at(p *Pass) tensor.Conv {
 	return c
 }
 
-// byTaps reports whether this pass multiplies tap by tap in int8. That is the case if the layer trains in mixed
-// precision, or if it has frozen filters in int8.
-func (l Conv) byTaps(p *Pass) bool {
-	return l.taps && (p.v.Mixed || p.v.Packed[p.v.Node.Params[0]] != nil && !p.v.Unquantized)
+// filters returns the layer's weights in the precision of this pass.
+func (l Conv) filters(p *Pass) tensor.Weights {
+	w := p.weights(0)
+	// A lane always has enough pixels for a mixed gradient. Frozen filters in int8 are stored packed, if they have taps.
+	w.Taps, w.MixedGradient = l.taps, p.v.Mixed
+	w.Mixed = w.Mixed || l.taps && w.Packed != nil && !p.v.Unquantized
+	return w
 }
 
 // Forward implements Layer.
@@ -137,16 +140,8 @@ func (l Conv) Forward(p *Pass) {
 	if l.bias {
 		bias = p.Param(1)
 	}
-	switch w := p.quantized(0); {
-	case l.byTaps(p):
-		p.Engine().ConvForwardTaps(p.Y(), p.X(0), p.Param(0), p.v.Packed[p.v.Node.Params[0]], bias, l.at(p), l.act.Act)
-	case w != nil:
-		p.Engine().ConvForwardInt8(p.Y(), p.X(0), w, bias, l.at(p), l.act.Act)
-	case p.v.Mixed:
-		p.Engine().ConvForwardMixed(p.Y(), p.X(0), p.Param(0), bias, l.at(p), l.act.Act)
-	default:
-		p.Engine().ConvForward(p.Y(), p.X(0), p.Param(0), bias, l.at(p), l.act.Act)
-	}
+	w := l.filters(p)
+	p.Engine().Convolve(p.Y(), p.X(0), &w, bias, l.at(p), l.act.Act)
 }
 
 // Backward implements Layer.
@@ -159,33 +154,23 @@ func (l Conv) Backward(p *Pass) {
 	if !p.postpone() {
 		l.BackwardWeights(p)
 	}
-	switch dx, w := p.DX(0), p.quantized(0); {
-	case dx == nil:
-	case l.byTaps(p):
-		p.Engine().ConvBackwardInputTaps(dx, dy, p.Param(0), c, p.adds(0))
-	case w != nil:
-		p.Engine().ConvBackwardInputInt8(dx, dy, w, c)
-	case p.v.Mixed:
-		p.Engine().ConvBackwardInputMixed(dx, dy, p.Param(0), c)
-	default:
-		p.Engine().ConvBackwardInput(dx, dy, p.Param(0), c)
+	if dx := p.DX(0); dx != nil {
+		w := l.filters(p)
+		p.Engine().ConvolveBack(dx, dy, &w, c, p.adds(0))
 	}
 }
 
 // AddsIn implements PassAdder. It saves a pass over the gradient wherever a residual connection begins.
-func (l Conv) AddsIn(p *Pass) bool { return l.c.XLast && l.byTaps(p) }
+func (l Conv) AddsIn(p *Pass) bool {
+	w := l.filters(p)
+	return w.AddsBack(l.c)
+}
 
 // BackwardWeights implements Postponer. It computes the weight gradient, which may happen later than the rest of the
 // backward pass.
 func (l Conv) BackwardWeights(p *Pass) {
-	switch {
-	case p.v.Mixed && l.taps:
-		p.Engine().ConvBackwardWeightLanesTaps(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
-	case p.v.Mixed:
-		p.Engine().ConvBackwardWeightLanesMixed(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
-	default:
-		p.Engine().ConvBackwardWeightLanes(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
-	}
+	w := l.filters(p)
+	p.Engine().ConvolveLanes(p.Grad(0), p.X(0), p.DY(), &w, l.at(p), p.LaneRows(1))
 }
 
 // RelativeCost returns the cost of a multiply-add, compared with one of a dense layer.

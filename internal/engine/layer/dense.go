@@ -140,23 +140,26 @@ func (d Dense) Backward(p *Pass) {
 		d.backwardFirst(p)
 		return
 	case d.Bias:
-		p.gemmLanesBias(0, dy, p.X(0), d.Out, d.In, rows)
+		p.gemmLanes(0, p.Grad(1), dy, p.X(0), d.Out, d.In, rows)
 	default:
-		p.gemmLanes(0, dy, p.X(0), d.Out, d.In, rows)
+		p.gemmLanes(0, nil, dy, p.X(0), d.Out, d.In, rows)
 	}
 
 	switch dx := p.DX(0); {
 	case dx == nil:
 	case p.adds(0):
-		g := tensor.Gemm{M: p.Rows() * d.Each, N: d.In, K: d.Out, Outliers: &p.v.Outliers[p.v.Node.Params[0]]}
-		p.Engine().AddGemmMixed(dx, dy, p.Param(0), g)
+		w := p.weights(0)
+		p.Engine().MultiplyAdd(dx, dy, &w, tensor.Gemm{M: p.Rows() * d.Each, N: d.In, K: d.Out})
 	default:
 		d.ProjectBack(p, dx, dy, p.Rows()*d.Each)
 	}
 }
 
-// AddsIn implements PassAdder. Only a mixed-precision product can add to its result without changing the rounding.
-func (d Dense) AddsIn(p *Pass) bool { return p.v.Mixed && !p.v.FirstOnly }
+// AddsIn implements PassAdder.
+func (d Dense) AddsIn(p *Pass) bool {
+	w := p.weights(0)
+	return w.Adds() && !p.v.FirstOnly
+}
 
 // ProjectBack computes the input gradient dx from the output gradient dy, for the given number of rows.
 func (d Dense) ProjectBack(p *Pass, dx, dy []float32, rows int) {

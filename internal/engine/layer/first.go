@@ -81,7 +81,7 @@ func (d Dense) backwardFirst(p *Pass) {
 
 	if x := p.X(0); x != nil { // x is nil in a frozen layer, which needs no weight gradient and so does not save its input.
 		f.gather(f.in, x, d.In)
-		p.gemmLanes(0, f.out, f.in, d.Out, d.In, f.lanes)
+		p.gemmLanes(0, nil, f.out, f.in, d.Out, d.In, f.lanes)
 	}
 
 	if dx := p.DX(0); dx != nil {

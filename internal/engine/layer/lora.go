@@ -121,9 +121,6 @@ func (l LoRA) gemm(p *Pass, c, a []float32, g tensor.Gemm, update tensor.LowRank
 	p.v.Room.lowRank = update
 	g.M, g.LowRank = p.Rows()*l.base.Each, &p.v.Room.lowRank
 	p.gemm(c, a, 0, g)
-	if p.quantized(0) == nil { // An int8 product has added the update itself.
-		p.Engine().AddLowRank(c, a, g)
-	}
 }
 
 // down sets h to the scaled product of a and one of the adapter's matrices, w. g gives K and TransB.

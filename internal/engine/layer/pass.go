@@ -94,16 +94,18 @@ func (p *Pass) addDY(i int) {
 // Param returns parameter j.
 func (p *Pass) Param(j int) []float32 { return p.v.Values[p.v.Node.Params[j]] }
 
-// quantized returns parameter j in int8, or nil if this pass does not read it in that form.
-func (p *Pass) quantized(j int) *tensor.Int8Matrix {
-	if p.v.Unquantized {
-		return nil
+// weights returns parameter j in the form and the precision in which this pass multiplies by it.
+func (p *Pass) weights(j int) tensor.Weights {
+	v, index := &p.v, p.v.Node.Params[j]
+	w := tensor.Weights{Float32: v.Values[index], BF16: v.BF16[index], Packed: v.Packed[index], Outliers: &v.Outliers[index],
+		Mixed: v.Mixed, MixedGradient: v.MixedLanes}
+	if v.Int8[index] != nil && !v.Unquantized {
+		w.Int8, w.Mixed = v.Int8[index], v.MixedInt8
 	}
-	return p.v.Int8[p.v.Node.Params[j]]
+	return w
 }
 
-// gemm multiplies a by the weight matrix in parameter j, and stores the product in c. It selects the kernel that
-// matches how the weights are stored (int8, bfloat16, prepacked or float32) and whether training uses mixed precision.
+// gemm multiplies a by the weight matrix in parameter j, and stores the product in c.
 func (p *Pass) gemm(c, a []float32, j int, g tensor.Gemm) {
 	// Do not call the WatchInput hook once the step has failed, because the input matrix may then hold undefined
 	// values.
@@ -111,52 +113,21 @@ func (p *Pass) gemm(c, a []float32, j int, g tensor.Gemm) {
 		watch(p.v.Node.Params[j], a[:g.M*g.K])
 	}
 
-	g.Outliers = &p.v.Outliers[p.v.Node.Params[j]]
-	if b := p.quantized(j); b != nil && p.v.MixedInt8 {
-		p.Engine().GemmInt8Mixed(c, a, b, g)
-	} else if b != nil {
-		p.Engine().GemmInt8(c, a, b, g)
-	} else if b := p.v.BF16[p.v.Node.Params[j]]; b != nil {
-		p.Engine().GemmBF16(c, a, b, g)
-	} else if p.v.Mixed {
-		p.Engine().GemmMixed(c, a, p.Param(j), g)
-	} else if b := p.v.Packed[p.v.Node.Params[j]]; g.TransB && b.Serves(p.Engine()) {
-		p.Engine().GemmPacked(c, a, b, g)
-	} else {
-		p.Engine().Gemm(c, a, p.Param(j), g)
-	}
+	w := p.weights(j)
+	p.Engine().Multiply(c, a, &w, g)
 }
 
 // gemmLanes adds dyᵀ x to the gradient of the weight matrix in parameter j, separately for each lane (slice of the
-// batch). If the layer's other products use mixed precision, this one does too, unless the lanes have too few rows.
-func (p *Pass) gemmLanes(j int, dy, x []float32, out, in int, rows []int) {
-	if p.v.MixedLanes {
-		p.Engine().GemmLanesMixed(p.Grad(j), dy, x, out, in, rows)
-	} else {
-		p.Engine().GemmLanes(p.Grad(j), dy, x, out, in, rows)
-	}
+// batch). It also adds the column sums of dy to bias, unless that is nil.
+func (p *Pass) gemmLanes(j int, bias *tensor.Grad, dy, x []float32, out, in int, rows []int) {
+	w := p.weights(j)
+	p.Engine().MultiplyLanes(p.Grad(j), bias, dy, x, &w, out, in, rows)
 }
 
-// gemmLanesBias is like gemmLanes, but also adds the column sums of dy to the gradient of the bias in parameter j+1.
-func (p *Pass) gemmLanesBias(j int, dy, x []float32, out, in int, rows []int) {
-	if p.v.MixedLanes {
-		p.Engine().GemmLanesMixedBias(p.Grad(j), p.Grad(j+1), dy, x, out, in, rows)
-		return
-	}
-	p.Engine().ColSumLanes(p.Grad(j+1), dy, out, rows)
-	p.gemmLanes(j, dy, x, out, in, rows)
-}
-
-// gather copies the rows with the given ids from the embedding table in parameter j to dst. The table may be stored as
-// float32, bfloat16 or int8.
+// gather copies the rows with the given ids from the embedding table in parameter j to dst.
 func (p *Pass) gather(dst []float32, j int, ids []int32, dim int) {
-	if table := p.quantized(j); table != nil {
-		p.Engine().GatherInt8(dst, table, ids)
-	} else if table := p.v.BF16[p.v.Node.Params[j]]; table != nil {
-		p.Engine().GatherBF16(dst, table, ids, dim)
-	} else {
-		p.Engine().Gather(dst, p.Param(j), ids, dim)
-	}
+	w := p.weights(j)
+	p.Engine().Lookup(dst, &w, ids, dim)
 }
 
 // Grad returns the accumulator to which the layer adds the gradient of parameter j, separately for each lane. A frozen
