@@ -84,6 +84,10 @@ func (r *regions) add(n *Node) {
 	switch {
 	case n.custom:
 		r.pin(values...)
+	case n.permutes(1, 2, 0):
+		r.pin(n.OutValue)
+	case n.permutes(2, 0, 1):
+		r.pin(n.In[0])
 	case n.transposes():
 	case converts:
 		for _, v := range values {
@@ -152,8 +156,17 @@ func (r *regions) pin(values ...int) {
 // channelsLast reports whether a value is stored channels-last.
 func (r *regions) channelsLast(v int) bool { return r.gains[r.find(v)] && !r.pinned[r.find(v)] }
 
-// transposes reports whether the node swaps the two axes of its input in memory.
-func (n *Node) transposes() bool { return n.Kind == "transpose" && !n.Alias && !n.custom }
+// transposes reports whether the node transposes its input in memory, as a matrix of channels and positions.
+func (n *Node) transposes() bool {
+	return n.Kind == "transpose" && !n.Alias && !n.custom || n.permutes(1, 2, 0) || n.permutes(2, 0, 1)
+}
+
+// permutes reports whether the node puts the axes of its input into the given order. The two orders that matter here move
+// the channels of an image to the end and back, as ConvNeXt does for its layer normalization. Unlike a transpose of two
+// axes, such a node moves no data only if its image, and not its other side, is stored channels-last.
+func (n *Node) permutes(order ...int) bool {
+	return n.Kind == "permute" && !n.Alias && !n.custom && slices.Equal(n.Args.Ints("order"), order)
+}
 
 // skipTranspose turns a transpose into an alias of its input. It is used if one side of the transpose is stored
 // channels-last, because no data need to move then. The node keeps its Layer, which converters to other formats still
