@@ -5,13 +5,13 @@
 #
 #	images.sh LOCKSTEP DATA WORK [JOB…]
 #
-# DATA has the folders clothes, few-clothes, tiles, insects and cifar10, which bench/README.md describes. Each
-# has the subfolders train and test. WORK keeps the logs, and a run that has its log there is not repeated.
+# DATA has the folders that bench/README.md describes. Each has
+# the subfolders train and test. WORK keeps the logs, and a run that has its log there is not repeated.
 set -eu
 lockstep=$1 data=$2 work=$3
 shift 3
 [ $# -gt 0 ] || set -- full-clothes full-tiles scratch-cifar10 frozen-few-clothes frozen-tiles frozen-insects \
-	augment-few-clothes augment-tiles augment-insects
+	augment-few-clothes augment-tiles augment-insects convnext-few-clothes convnext-few-cifar10 convnext-few-fashion
 
 mkdir -p "$work"
 cd "$work"
@@ -21,6 +21,12 @@ pretrained() {
 	echo "data: {format: images, train: \"$folder/train\", test: \"$folder/test\", size: 96}"
 	echo "model: {pretrained: \"hf://timm/$1.a1_in1k\", mode: $2}"
 	[ $# -lt 3 ] || echo "epochs: $3"
+}
+
+convnext() {
+	echo "data: {format: images, train: \"$folder/train\", test: \"$folder/test\", size: 64}"
+	echo 'model: {pretrained: "hf://timm/convnext_pico.d1_in1k", mode: full}'
+	echo 'epochs: 2'
 }
 
 scratch() {
@@ -78,6 +84,7 @@ for job; do
 	case $job in
 	full-clothes) pretrained resnet18 full 2 ;;
 	full-tiles) pretrained resnet50 full 6 ;;
+	convnext-*) convnext ;;
 	scratch-*) scratch ;;
 	frozen-*) pretrained resnet50 frozen && with=precision=int8_training ;;
 	augment-*) pretrained resnet18 full 10 && without='augment=[]' with='augment=[{resize_crop: {area: 0.8, ratio: 1.15}}]' ;;

@@ -209,6 +209,7 @@ func (d *decoder) spec() *Spec {
 	s.Net.OutlierChannels = s.hasOutlierChannels()
 	s.Net.SkipUnreadPositions = edition.UnreadPositions.In(s.Edition)
 	s.Net.Int8Taps = edition.Int8Taps.In(s.Edition)
+	s.Net.MoreMixedLayers = edition.MoreMixedLayers.In(s.Edition)
 	s.Net.FlushState = edition.FlushedState.In(s.Edition)
 	if stop := d.Mapping("early_stop"); stop != nil {
 		s.Net.EarlyStop = &nn.Node{Kind: "early_stop", Path: "early_stop", Fields: stop}

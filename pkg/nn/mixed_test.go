@@ -71,10 +71,36 @@ func mixedLoRANetwork(mixed bool) (Spec, Input) {
 	return spec, in
 }
 
+// mixedLanguageNetwork has a narrow dense layer, and an output layer that is tied to the embedding. Its vocabulary needs
+// several scales in the input gradient.
+func mixedLanguageNetwork(mixed bool) (Spec, Input) {
+	spec := classSpec(2, layers(l("embedding", "dim", 128, "name", "words", "deviation", 0.1), l("dense", "units", 96), l("dense", "units", 256),
+		l("silu"), l("dense", "units", 128), l("layer_norm"), l("dense", "tie", "words")))
+	spec.Mixed, spec.MoreMixedLayers = mixed, true
+	return spec, languageInput(5, 2100, false)
+}
+
+func TestMoreLayersAreMixedInTheirEdition(t *testing.T) {
+	for more, want := range map[bool][]int{false: {4}, true: {2, 4, 6}} {
+		spec, in := mixedLanguageNetwork(true)
+		spec.MoreMixedLayers = more
+		var mixed []int
+		for _, n := range mustPlan(t, spec, in).g.Nodes {
+			if n.Mixed {
+				mixed = append(mixed, n.Number)
+			}
+		}
+		if !slices.Equal(mixed, want) {
+			t.Errorf("with MoreMixedLayers %t, the layers %v are mixed, want %v", more, mixed, want)
+		}
+	}
+}
+
 func eachMixedNetwork(t *testing.T, test func(t *testing.T, network func(mixed bool) (Spec, Input))) {
 	t.Run("dense", func(t *testing.T) { test(t, mixedNetwork) })
 	t.Run("conv2d", func(t *testing.T) { test(t, mixedConvNetwork) })
 	t.Run("taps", func(t *testing.T) { test(t, mixedTapsNetwork) })
+	t.Run("language", func(t *testing.T) { test(t, mixedLanguageNetwork) })
 	t.Run("lora", func(t *testing.T) { test(t, mixedLoRANetwork) })
 }
 

@@ -127,6 +127,10 @@ func (p *Plan) Int8Tensors() (names []string) {
 // MixedWeights returns the number of weights that train in mixed precision: see Spec.Mixed.
 func (p *Plan) MixedWeights() int { return p.g.Precision().MixedWeights() }
 
+// MixedFraction returns the fraction of the network's multiply-adds that train in mixed precision, in layers that are
+// applied to every pixel or token.
+func (p *Plan) MixedFraction() float64 { return p.g.Precision().MixedFraction() }
+
 // TapFractions returns the fraction of the network's multiply-adds that convolutions compute tap by tap in int8: see
 // Spec.Int8Taps. The second result counts only the convolutions that are slower in int8 than in float32, on CPUs
 // without int8 instructions.

@@ -28,6 +28,7 @@ func mobileNetwork(mark func(shape ...any) [][]any) []Node {
 			l("avg_pool", "size", 3, "stride", 2, "padding", 1, "count_include_pad", false)},
 		conv(4, 36, "groups", 36, "same", true), [][]any{l("reshape", "shape", []any{36, -1}), l("transpose"), l("layer_norm"), l("dense", "units", 16),
 			l("transpose"), l("reshape", "shape", []any{16, 4, 4})}, mark(16, 4, 4),
+		conv(4, 16, "groups", 16, "same", true), [][]any{l("permute", "order", []any{1, 2, 0}), l("layer_norm"), l("permute", "order", []any{2, 0, 1})}, mark(16, 4, 4),
 		[][]any{l("conv_transpose2d", "filters", 16, "groups", 16)}, mark(16, 8, 8),
 		conv(4, 3, "stride", 2, "padding", 1), [][]any{l("tanh"), l("flatten"), l("dense", "units", 5)})...)
 }
@@ -39,7 +40,7 @@ func layouts(p *Plan) (all []string) {
 		switch {
 		case strings.HasPrefix(n.Kind, "conv"):
 			all = append(all, fmt.Sprint(strings.Contains(text, "XLast:true"), strings.Contains(text, "YLast:true")))
-		case n.Kind == "transpose":
+		case n.Kind == "transpose" || n.Kind == "permute":
 			all = append(all, fmt.Sprint("moves ", !n.Alias))
 		}
 	}
@@ -50,7 +51,8 @@ func TestChannelsLastChangesNoBit(t *testing.T) {
 	in := classInput(5, 3, 8, 8)
 	last := mustPlan(t, classSpec(2, mobileNetwork(func(...any) [][]any { return [][]any{l("identity"), l("identity")} })), in)
 	planes := mustPlan(t, classSpec(2, mobileNetwork(func(shape ...any) [][]any { return [][]any{l("flatten"), l("reshape", "shape", shape)} })), in)
-	want := []string{"false true", "true true", "true true", "true true", "true true", "moves false", "moves false", "true true", "true false"}
+	want := []string{"false true", "true true", "true true", "true true", "true true", "moves false", "moves false",
+		"true true", "moves false", "moves false", "true true", "true false"}
 	if diff := cmp.Diff(want, layouts(last)); diff != "" {
 		t.Errorf("layouts (-want +got):\n%s", diff)
 	}
@@ -84,6 +86,16 @@ func TestLogicalOrderIsKept(t *testing.T) {
 		if diff := cmp.Diff([]string{fmt.Sprint(false, follows), fmt.Sprint(follows, false)}, layouts(plan)); diff != "" {
 			t.Errorf("%v (-want +got):\n%s", between, diff)
 		}
+	}
+}
+
+// The permutations of ConvNeXt do move data if they are applied in the opposite order.
+func TestPermutationsInTheOtherDirectionMoveData(t *testing.T) {
+	depthwise := l("conv2d", "filters", 16, "groups", 16, "same", true)
+	plan := mustPlan(t, classSpec(2, layers(depthwise, l("permute", "order", []any{2, 0, 1}), l("layer_norm"), l("permute", "order", []any{1, 2, 0}),
+		depthwise, l("flatten"), l("dense", "units", 5))), classInput(5, 16, 4, 4))
+	if diff := cmp.Diff([]string{"false false", "moves true", "moves true", "false false"}, layouts(plan)); diff != "" {
+		t.Errorf("layouts (-want +got):\n%s", diff)
 	}
 }
 

@@ -86,6 +86,8 @@ type Spec struct {
 	// by tap, which pays off for nearly all ungrouped convolutions with at least 64 channels (see tensor.Conv.SuitsTaps).
 	// Without it, they quantize each patch, and apply only to the convolutions that tensor.Conv.SuitsInt8 accepts.
 	Int8Taps bool
+	// MoreMixedLayers extends Mixed to the output layer of a language model, and to narrower dense layers.
+	MoreMixedLayers bool
 	// FlushState makes the optimizer store 0 instead of vanishingly small moments, which would slow down Intel's
 	// processors. See tensor.StateFloor.
 	FlushState bool
@@ -110,7 +112,8 @@ func (s *Spec) forGraph() graph.Spec {
 		StepsPerEpoch: s.StepsPerEpoch, Steps: s.Steps, Lanes: s.Lanes, GlobalBatch: s.GlobalBatch, GradientBits: s.GradientBits,
 		Tested: s.Tested, InTurns: s.InTurns, Exact: s.Exact, Int8: s.Int8 || s.Mixed, Mixed: s.Mixed,
 		Int8OnlyInTraining: s.Int8OnlyInTraining, OutlierChannels: s.OutlierChannels, SkipUnreadPositions: s.SkipUnreadPositions,
-		Int8Taps: s.Int8Taps, FlushState: s.FlushState, MeanWeights: s.MeanWeights, BatchNormWindow: s.BatchNormWindow, Prefix: s.Prefix}
+		Int8Taps: s.Int8Taps, MoreMixedLayers: s.MoreMixedLayers, FlushState: s.FlushState,
+		MeanWeights: s.MeanWeights, BatchNormWindow: s.BatchNormWindow, Prefix: s.Prefix}
 }
 
 // MetricNames returns the names of the job's metrics. If a metric appears more than once, its name includes the setting

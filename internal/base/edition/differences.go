@@ -19,6 +19,7 @@ const (
 	UnreadPositions
 	Int8Taps
 	FlushedState
+	MoreMixedLayers
 
 	count
 )
@@ -99,6 +100,11 @@ func table() [count]row {
 			release: "0.13", until: 14, kept: true,
 			change:  "the optimizer sets vanishingly small moments to zero",
 			touches: func(Job) bool { return true },
+		},
+		MoreMixedLayers: {
+			release: "0.13", until: 14, kept: true,
+			change:  "mixed precision includes the output layer of a language model, and dense layers with 96 inputs or outputs",
+			touches: func(j Job) bool { return j.Mixed },
 		},
 	}
 }

@@ -112,7 +112,7 @@ func (c *chunker) take(row, end, n int) int {
 }
 
 // longLane computes a lane that has too many rows for one chunk, in chunks of equal size. Its gradient is accumulated
-// in floats, and converted to integers only once at the end, so the result does not depend on the chunk size.
+// in floats, and converted to integers only once at the end.
 func (c *chunker) longLane(lane, row, end, rows int) {
 	chunks := (rows + c.Rows - 1) / c.Rows
 	splitLane := c.p.back && (c.p.Grad(0).Int != nil || c.Bias && c.p.Grad(1).Int != nil)
@@ -159,9 +159,9 @@ func (c *chunker) compute(splitLane bool) {
 	if c.Bias {
 		p.Engine().ColSumLanes(c.destination(1, splitLane), c.dy, c.Out, c.bounds)
 	}
-	p.Engine().GemmLanes(c.destination(0, splitLane), c.dy, c.x, c.Out, c.In, c.bounds)
+	c.ProjectLanes(&p.Pass, c.destination(0, splitLane), c.dy, c.x, c.bounds)
 	if dx := p.DX(0); dx != nil {
-		c.ProjectBack(&p.Pass, c.dx, c.dy, rows)
+		c.ProjectBackLogits(&p.Pass, c.dx, c.dy, rows)
 		for i, r := range c.source {
 			copy(dx[r*c.In:][:c.In], c.dx[i*c.In:])
 		}

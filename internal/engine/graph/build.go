@@ -91,6 +91,7 @@ func (p compiler) compile(trainedInInt8 bool) {
 	p.findFixed()
 	p.findMaskedLayer()
 	p.Chunked = p.FindChunkedHead(chunkedClasses, chunkRows)
+	p.markMixedHead()
 	p.findPrefix()
 	p.placeParams()
 	p.placeSums()

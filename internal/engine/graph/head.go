@@ -12,7 +12,8 @@ import (
 // goes through the layer, the loss, the metrics and the layer's backward pass. Rows of weight 0 are skipped.
 //
 // A chunk holds either whole lanes (slices of the batch) or a part of one lane, whose sums continue in the next chunk.
-// The result therefore does not depend on the size of the chunks.
+// The result therefore does not depend on which lanes a worker has. In float32 it does not depend on the size of the chunks
+// either.
 type ChunkedHead struct {
 	layer.Dense
 	Node *Node
@@ -23,7 +24,7 @@ const (
 	// chunkedClasses is the smallest vocabulary whose logits are computed in chunks.
 	chunkedClasses = 1024
 	// chunkRows is the largest number of rows in a chunk of logits. It is large enough to amortize reading the weights
-	// once per chunk.
+	// once per chunk. Changing it would change the results of mixed precision.
 	chunkRows = 256
 )
 

@@ -12,7 +12,8 @@ import (
 // enough, so a layer must reach these sizes.
 const (
 	// minMixedWidth is the smallest number of inputs, and also of outputs, that a mixed-precision layer must have.
-	minMixedWidth = 128
+	// With Spec.MoreMixedLayers, one of the two may be as small as minNarrowWidth, as in the first stage of ConvNeXt.
+	minMixedWidth, minNarrowWidth = 128, 96
 	// minMixedRows is the smallest number of rows that a mixed-precision layer must process in a step, over the whole
 	// batch. Sequences count with their maximum length.
 	minMixedRows = 128
@@ -65,7 +66,11 @@ func (p Precision) suitsMixed(n *Node, j int) bool {
 	}
 
 	out, in := prm.Shape[0], prm.Size()/prm.Shape[0]
-	return min(out, in) >= minMixedWidth && max(out, in) <= tensor.MaxMixedDepth
+	narrowest := minMixedWidth
+	if p.Spec.MoreMixedLayers && max(out, in) >= 2*minMixedWidth {
+		narrowest = minNarrowWidth
+	}
+	return min(out, in) >= narrowest && max(out, in) <= tensor.MaxMixedDepth
 }
 
 // stepRows returns the number of rows that node n multiplies by parameter j in a step, over all lanes. It returns 0 if
@@ -96,6 +101,29 @@ func (p compiler) unmarkHead(v int, seen []bool) {
 			p.unmarkHead(in, seen)
 		}
 	}
+}
+
+// markMixedHead makes an exception to unmarkHead for the output layer of a language model, which can be half of all
+// products. Its loss is a sum over many tokens, in which the rounding errors do average out.
+func (p compiler) markMixedHead() {
+	if p.Chunked != nil && p.Spec.Mixed && p.Spec.MoreMixedLayers {
+		n := p.Chunked.Node
+		n.Mixed = p.Precision().suitsMixed(n, n.ParamIndices[0])
+	}
+}
+
+// MixedFraction implements nn.Plan.MixedFraction.
+func (p Precision) MixedFraction() float64 {
+	mixed, total := 0.0, 0.0
+	for i := range p.Nodes {
+		n := &p.Nodes[i]
+		macs := float64(float64(n.Each) * float64(n.MACs))
+		total += macs
+		if n.Mixed && layer.MixedRows(n.Params[0]) > 1 {
+			mixed += macs
+		}
+	}
+	return mixed / max(total, 1)
 }
 
 // mixedWeights returns the number of weights that node n multiplies by in mixed precision.

@@ -24,7 +24,7 @@ type Spec struct {
 	Tested, InTurns, Exact, Int8, Mixed  bool
 	Int8OnlyInTraining, Int8Taps         bool
 	OutlierChannels, SkipUnreadPositions bool
-	FlushState                           bool
+	MoreMixedLayers, FlushState          bool
 	MeanWeights                          []float64
 	BatchNormWindow                      float64
 	Prefix                               []int32

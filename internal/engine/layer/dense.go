@@ -161,6 +161,31 @@ func (d Dense) AddsIn(p *Pass) bool {
 	return w.Adds() && !p.v.FirstOnly
 }
 
+// ProjectLanes adds the gradient of the weights to dst. rows holds the boundaries of the lanes in dy and x.
+func (d Dense) ProjectLanes(p *Pass, dst *tensor.Grad, dy, x []float32, rows []int) {
+	w := p.weights(0)
+	p.Engine().MultiplyLanes(dst, nil, dy, x, &w, d.Out, d.In, rows)
+}
+
+// classesPerScale is the number of a softmax's classes whose gradients are quantized with one scale. The gradient of the
+// true class is far larger than most others. With one scale for a whole vocabulary, they would all round to zero.
+const classesPerScale = 1024
+
+// ProjectBackLogits is like ProjectBack, for a layer whose outputs are the logits of very many classes.
+func (d Dense) ProjectBackLogits(p *Pass, dx, dy []float32, rows int) {
+	w := p.weights(0)
+	if !w.Adds() {
+		d.ProjectBack(p, dx, dy, rows)
+		return
+	}
+
+	p.Engine().Fill(dx[:rows*d.In], 0)
+	for first := 0; first < d.Out; first += classesPerScale {
+		w.Float32 = p.Param(0)[first*d.In:]
+		p.Engine().MultiplyAdd(dx, dy[first:], &w, tensor.Gemm{M: rows, N: d.In, K: min(classesPerScale, d.Out-first), Lda: d.Out})
+	}
+}
+
 // ProjectBack computes the input gradient dx from the output gradient dy, for the given number of rows.
 func (d Dense) ProjectBack(p *Pass, dx, dy []float32, rows int) {
 	p.gemm(dx, dy, 0, tensor.Gemm{M: rows, N: d.In, K: d.Out})

@@ -14,11 +14,11 @@ import (
 
 // A default must give the same model on every CPU. A convolutional network therefore gets int8 products only if it
 // loses at most 10 % of its speed on CPUs without int8 instructions. These limits are fractions of the network's
-// multiply-adds (see nn.Plan.TapFractions), and bench/results/images.md has the measurements.
+// multiply-adds (see nn.Plan.MixedFraction), and bench/results/images.md has the measurements.
 const (
-	// minTapFraction is the fraction that int8 must cover. ResNets lie above it. Networks of depthwise convolutions lie
-	// below it, and spend most of their time on passes over memory.
-	minTapFraction = 0.8
+	// minMixedFraction is the fraction that int8 must cover. ResNets and ConvNeXt lie above it. MobileNets and EfficientNets
+	// lie below it, and spend most of their time on passes over memory.
+	minMixedFraction = 0.8
 	// maxSlowerFraction is the fraction that may be slower in int8. At 224 pixels, ResNet-50 lies below it, while
 	// ResNet-18, ResNet-34 and U-Nets lie above it.
 	maxSlowerFraction = 0.3
@@ -29,9 +29,9 @@ const (
 //
 // The gradient probe does not apply to these networks. With batch normalization, even bfloat16 changes their gradient
 // by more than the probe's limit, without any harm to the training. The default instead rests on whole trainings, which
-// were measured only with batch normalization.
+// were measured only with batch normalization and, as in ConvNeXt, with layer normalization.
 func (j *Fitted) suitsMixedConvolutions() bool {
-	normalized := slices.ContainsFunc(j.Plan.Table(), func(layer nn.Row) bool { return layer.Kind == "batch_norm" })
+	normalized := slices.ContainsFunc(j.Plan.Table(), func(layer nn.Row) bool { return layer.Kind == "batch_norm" || layer.Kind == "layer_norm" })
 	if !normalized || !j.convolutional() || !AllowsTaps(j.Spec) || hasMode(j.Spec, pretrained.Frozen) {
 		return false
 	}
@@ -41,7 +41,7 @@ func (j *Fitted) suitsMixedConvolutions() bool {
 
 	d := &draft.Draft{Spec: j.Spec}
 	d.Set("precision", "mixed")
-	d.Set("edition", edition.Int8Taps.Since())
+	d.Set("edition", edition.Newest)
 	mixed, err := j.variant(d)
 	switch {
 	case err != nil: // Another setting of the job does not allow mixed precision.
@@ -51,8 +51,8 @@ func (j *Fitted) suitsMixedConvolutions() bool {
 		return false
 	}
 
-	taps, slower := mixed.Plan.TapFractions()
-	return taps >= minTapFraction && slower <= maxSlowerFraction
+	_, slower := mixed.Plan.TapFractions()
+	return mixed.Plan.MixedFraction() >= minMixedFraction && slower <= maxSlowerFraction
 }
 
 func mayQuantizeConvolutions(spec *job.Spec) bool { return isQuantized(spec) && mayConvolve(spec) }

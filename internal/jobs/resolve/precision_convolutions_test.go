@@ -66,6 +66,7 @@ global_batch: 8
 		{"own layers, narrow", own, "model[1].conv2d.filters=48", "float32", false},
 		{"own layers with attention", strings.Replace(own, "global_avg_pool", "{reshape: [128, 36]}, {attention: {heads: 1}}, flatten", 1),
 			"", "float32", false},
+		{"own layers with layer_norm", own, "model[3]=layer_norm", "mixed", true},
 		{"own layers without batch_norm", own, "model[3]=relu", "float32", false},
 		{"own layers that suit only patches", strings.NewReplacer("filters: 128", "filters: 144", "{conv2d: 128}", "{conv2d: {filters: 144, lr_factor: 0}}").Replace(own),
 			"precision=int8", "int8", false},

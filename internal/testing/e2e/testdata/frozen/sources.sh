@@ -308,3 +308,7 @@ short split-row-id "data: {$flats, train: flats.csv, target: sold, missing: mean
 short split-rounded "data: {$flats, train: flats.csv, target: rent, missing: mean, $held, rounded_copies: true}" "$mlp" 'loss: mse' 'optimizer: adam'
 short split-every-class "data: {$flats, train: flats.csv, target: city, missing: mean, $held, validation: {fraction: 0.01}, unseen: {below: 0.6, every_class: true}}" \
 	"$mlp" 'loss: cross_entropy' 'optimizer: adam'
+
+# Edition 15 multiplies in int8 in the output layer of a language model, and in dense layers with a width of 96.
+freeze mixed-vocabulary "data: {format: text, train: many-words.txt, tokens: word, length: 32, $held}" 'loss: cross_entropy' 'optimizer: adam' \
+	'model: [{embedding: 96}, {dense: 256}, gelu, {dense: 128}, layer_norm, dense]' 'precision: mixed' 'steps: 3' 'global_batch: 20' 'lanes: 2'
