@@ -212,14 +212,15 @@ def test_a_later_job_has_its_own_seed_whatever_the_callback_does() -> None:
     assert "seed: 45" in read_metadata("model.safetensors")["lockstep.job"].splitlines()
 
 
-@pytest.mark.parametrize("earlier", [b"", b"an earlier model"])
-def test_a_refused_later_job_keeps_out_and_names_the_weights(earlier: bytes, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize("has_earlier", [False, True])
+def test_a_refused_later_job_keeps_out_and_names_the_weights(has_earlier: bool, capsys: pytest.CaptureFixture[str]) -> None:
     def loss(scores: Tensor, y: Tensor) -> Tensor:
         return F.cross_entropy(scores.mean(1), y)
 
     out = Path("model.safetensors")
-    if earlier:
-        out.write_bytes(earlier)
+    if has_earlier:
+        fit(surprising("none"), loss=loss, steps=2, out=out, **LOCAL)
+    earlier = out.read_bytes() if has_earlier else b""
     with pytest.raises(lockstep.InvalidJob, match="would pad"):
         fit(surprising("shape"), loss=loss, steps=60, out=out, checkpoint_dir="store", **LOCAL)
     assert out.read_bytes() == earlier if earlier else not out.exists()
