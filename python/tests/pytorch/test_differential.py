@@ -31,7 +31,7 @@ def test_the_scripts_use_all_habits_and_most_must_train() -> None:
 
 
 @pytest.mark.filterwarnings("ignore")
-@pytest.mark.parametrize("script", SCRIPTS if os.environ.get("LOCKSTEP_TIER") == "all" else SCRIPTS[:6], ids=str)
+@pytest.mark.parametrize("script", SCRIPTS if os.environ.get("LOCKSTEP_TIER") == "all" else [*SCRIPTS[:5], SCRIPTS[243]], ids=str)
 def test_same_weights_or_an_error(script: Script) -> None:
     for package in _PACKAGES[script.framework]:
         pytest.importorskip(package)

@@ -212,6 +212,8 @@ class Course:
     def _plan_reading(self) -> None:
         place, preview = self.place, self._data.preview
         start = preview.stream.start_of(place.position) if preview else None
+        if preview and start:  # the new data are read from the start of that pass
+            preview.stream.counters.rewind(start[0])
         epochs, within = divmod(place.position, self._data.whole_epoch())
         has_drawn = preview or "draws" in self._data.order or (place.reading and not place.reading.generators)
         generators = None if has_drawn else _generators_after(self._data.loader, epochs - self._first_epoch)

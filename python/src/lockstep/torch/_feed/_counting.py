@@ -24,6 +24,7 @@ from lockstep.torch._capture._variables import ABSENT, Snapshot, Variable, is_in
 from lockstep.torch._compare import _iterators
 
 _READING = ("__getitem__", "__getitems__", "__iter__", "__next__", "__len__")  # methods that a loader calls
+_LOGGED_STEPS = 10_000  # more than a loader is ever read ahead
 
 
 class Counters:
@@ -47,6 +48,12 @@ class Counters:
             if self._is_counter(variable) or not isinstance(variable.owner, Tensor | DataLoader):
                 variable.undo()
 
+    def moved_alone(self) -> list[Variable]:
+        """Return the counters that have moved, unless something else has changed with them, which would then no longer fit."""
+        changed = [x for x in self._snapshot.changes() if not isinstance(x.owner, Tensor | DataLoader)]
+        are_counters = all(self._is_counter(x) and isinstance(x.new, int | float) for x in changed)
+        return changed if are_counters and all(start == _position(file) for file, start in self._positions) else []
+
     def _rewind(self) -> bool:
         """Set the open files back, and report whether that was possible. A file that was written may be a cache, which must stay."""
         moved = [(file, start) for file, start in self._positions if start is None or start != _position(file)]
@@ -59,6 +66,37 @@ class Counters:
 
     def _is_counter(self, variable: Variable) -> bool:
         return not self._names.isdisjoint(re.findall(r"\w+", variable.name))
+
+
+class CounterLog:
+    """The values that the counters of a loader had before its recent steps.
+
+    fit reads ahead of the training. If the training ends early, the script and a further call must find the counters as a loop
+    would have left them.
+    """
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        self._counters = Counters(snapshot)
+        self._moving: dict[str, Variable] = {}
+        self._values: dict[int, dict[str, Any]] = {}  # by step
+        self._last: dict[str, Any] = {}
+
+    def note(self, step: int, *, searches: bool) -> None:
+        """Record the values before a step. A search for further counters is too slow for every step."""
+        if searches:
+            self._moving = {x.name: x for x in self._counters.moved_alone()} or self._moving
+        self._values[step] = self._last = {name: x.get() for name, x in self._moving.items()}
+        self._values.pop(step - _LOGGED_STEPS, None)
+
+    def rewind(self, step: int) -> None:
+        """Set the counters to their values before a step, except those that the script has set since the last note."""
+        if step and step not in self._values:
+            return
+
+        for name, variable in self._moving.items():
+            if variable.get() == self._last[name]:
+                variable.set(self._values.get(step, {}).get(name, variable.old))
+        self.note(step, searches=False)
 
 
 def _files(snapshot: Snapshot) -> list[Any]:

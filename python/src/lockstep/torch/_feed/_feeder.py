@@ -125,6 +125,7 @@ class Feeder:
             self._stream.abandon(start[2])
         else:
             self._stream.abandon(self._first_state, steps)
+        self._stream.counters.rewind(position)
 
     def short_records(self, step: int) -> int | None:
         """Return the records of a step, which counts from 1, if it is known to be short. The job must not join steps."""
