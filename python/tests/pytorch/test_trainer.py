@@ -313,15 +313,33 @@ CHANGES = {
 
 
 @pytest.mark.parametrize("name", CHANGES)
-def test_a_callback_that_changes_a_setting_ends_the_training(name: str) -> None:
+def test_a_callback_may_replace_the_optimizer_or_the_scheduler(name: str) -> None:
+    class Replacing(transformers.TrainerCallback):
+        def __init__(self, trainer: Any) -> None:
+            self.trainer = trainer
+
+        def on_epoch_end(self, *_: Any, **__: Any) -> None:
+            CHANGES[name](self.trainer)
+
+    def create(folder: str) -> Any:
+        trainer = classifier(folder, eval_strategy="no", save_strategy="no")
+        trainer.add_callback(Replacing(trainer))
+        return trainer
+
+    (theirs := create("theirs")).train()
+    lockstep.torch.fit(ours := create("ours"), workers=1)
+    assert_same(ours, theirs)
+
+
+def test_a_callback_that_changes_the_accumulation_ends_the_training() -> None:
     class Changing(transformers.TrainerCallback):
         def on_epoch_end(self, *_: Any, **__: Any) -> None:
-            CHANGES[name](trainer)
+            trainer.args.gradient_accumulation_steps = 3
 
     trainer = classifier(eval_strategy="no", save_strategy="no")
     trainer.add_callback(Changing())
     start = trainer.model.classifier.weight.clone()
-    with pytest.raises(lockstep.InvalidJob, match=f"changed the Trainer's {name} after step 3"):
+    with pytest.raises(lockstep.InvalidJob, match="changed the Trainer's gradient_accumulation_steps after step 3"):
         lockstep.torch.fit(trainer, workers=1)
     assert not trainer.model.classifier.weight.equal(start)
 

@@ -108,8 +108,6 @@ def settings(trainer: Any) -> dict[str, Any]:
     """Return what the Trainer's loop reads in every epoch, and what a job cannot take over from a callback."""
     return {
         "gradient_accumulation_steps": trainer.args.gradient_accumulation_steps,
-        "optimizer": trainer.optimizer,
-        "lr_scheduler": trainer.lr_scheduler,
         "max_steps": trainer.state.max_steps,
         "should_epoch_stop": trainer.control.should_epoch_stop,
     }
