@@ -19,7 +19,7 @@ import (
 // Unlimited is a timeout that never expires in practice, and that can still be added to the current time.
 const Unlimited = 100 * 365 * 24 * time.Hour
 
-// launchCheckInterval is how often a session checks that its launch is alive.
+// launchCheckInterval is the time between two checks that the `lockstep run` which started this command is still running.
 const launchCheckInterval = 500 * time.Millisecond
 
 var errLaunchEnded = errors.New("the `lockstep run` that started this command has ended; run it again to continue from its last checkpoint")

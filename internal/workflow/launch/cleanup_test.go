@@ -30,7 +30,7 @@ type training struct {
 	callbacks bool
 }
 
-// outcome is how far a launch has come with a training.
+// outcome records the progress that one launch has saved for one training.
 type outcome struct {
 	training
 	steps   int
