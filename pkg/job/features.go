@@ -40,6 +40,7 @@ func features() []feature {
 		{15, hasField("calibrate_start")},
 		{15, hasField("data.row_id")},
 		{15, hasField("data.rounded_copies")},
+		{15, hasField("data.checksums")},
 		{15, hasField("data.unseen.every_class")},
 	}
 }

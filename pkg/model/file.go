@@ -282,7 +282,7 @@ func withoutFiles(format string) []string {
 				return slices.ContainsFunc(f.Fields, func(p nn.Field) bool { return p.Name == part })
 			}
 			switch {
-			case f.Name == "name", f.Name == "appended_at", f.Name == "row_id", f.Name == "rounded_copies":
+			case f.Name == "name", f.Name == "appended_at", f.Name == "row_id", f.Name == "rounded_copies", f.Name == "checksums":
 				set = append(set, "data."+f.Name+"=null")
 			// These fields are options and not files, so keep them.
 			case len(f.Fields) == 0, f.Name == "image", f.Name == "template_arguments":

@@ -73,17 +73,27 @@ type Unseen struct {
 	// Columns lists the hashed columns of a table. If the table was split by group, the group is hashed instead. For
 	// conversations, it holds "answers" if those were hashed as well as the prompts.
 	Columns []string `json:"columns,omitempty"`
-	// Numbered is set if the rows of a table were hashed by ids that run 1, 2, 3, …. Only a model has it.
-	Numbered *Numbered `json:"numbered,omitempty"`
+	// ByInputs is set if the rows of a table were hashed by their ids, but the bound also holds for the hashes of their
+	// inputs. Only a model has it.
+	ByInputs bool `json:"by_inputs,omitempty"`
+	// Checksums is set if the job has data.checksums. Only a model has it.
+	Checksums *Checksums `json:"checksums,omitempty"`
 	// EveryClass gives the validation set a record of each class for which one can be spared. Only a job sets it.
 	EveryClass bool `json:"every_class,omitempty"`
 }
 
-// Numbered holds a checksum of each column over all rows of a table, from which a later job can tell whether the rows
-// still have their numbers.
-type Numbered struct {
-	Rows      int64             `json:"rows"`
-	Checksums map[string]uint32 `json:"checksums"`
+// Checksums describes the columns of a table as a whole, so that a later job can tell which of them have changed.
+type Checksums struct {
+	// Rows is the number of rows at the beginning of the table that were summed.
+	Rows int64 `json:"rows"`
+	// ByTarget has a sum for each input column, over the hashes of each value together with its row's target. IDs is that
+	// sum for the column of ids.
+	ByTarget map[string]uint32 `json:"by_target"`
+	IDs      uint32            `json:"ids,omitempty"`
+	// ByRow is like ByTarget, with the number of the row instead of its target. It is nil unless the ids run 1, 2, 3, ….
+	ByRow map[string]uint32 `json:"by_row,omitempty"`
+	// Inputs holds sums of signs, to each of which a row adds 1 or -1 by the hash of its inputs.
+	Inputs [8]int32 `json:"inputs"`
 }
 
 // HoldsRecords reports whether f contains records of the training data, which then also end up in the model file. That

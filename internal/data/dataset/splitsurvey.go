@@ -107,13 +107,17 @@ func (s *Spec) RowID() string {
 	return ""
 }
 
-// HashesLike reports whether s and old recognize a row by the same id, or by inputs that are rounded in the same way.
-func (s *Spec) HashesLike(old *Spec) bool {
-	rounds := func(s *Spec) bool {
-		o, ok := s.Options.(*CSV)
-		return ok && o.RoundedCopies
+func (s *Spec) rounding() tables.Rounding {
+	if o, ok := s.Options.(*CSV); ok {
+		return o.RoundedCopies
 	}
-	return s.RowID() == old.RowID() && rounds(s) == rounds(old)
+	return tables.NoRounding
+}
+
+// CanUseBound reports whether s hashes its records in a way that a model's bound refers to. old is the data section of
+// the model's job.
+func (s *Spec) CanUseBound(old *Spec, bound *shard.Unseen) bool {
+	return (s.RowID() == old.RowID() || s.RowID() == "" && bound.ByInputs) && s.rounding() == old.rounding()
 }
 
 // DrawsLike reports whether s and old hold out the same test rows from a table, and whether they hold out the same
@@ -131,7 +135,8 @@ func (s *Spec) DrawsLike(old *Spec) (test, validation bool) {
 		return f
 	}
 	sameDraw := s.DrawsByContent() == old.DrawsByContent() && s.Unseen.Below == old.Unseen.Below && slices.Equal(s.Unseen.Gaps, old.Unseen.Gaps)
-	test = sameDraw && s.HashesLike(old) && rule(s, s.Test) == rule(old, old.Test)
+	sameHashes := s.RowID() == old.RowID() && s.rounding() == old.rounding()
+	test = sameDraw && sameHashes && rule(s, s.Test) == rule(old, old.Test)
 	return test, test && rule(s, s.Validation) == rule(old, old.Validation) && s.Unseen.EveryClass == old.Unseen.EveryClass
 }
 
@@ -180,33 +185,44 @@ func (t Trained) Rebuild(ctx context.Context, spec Spec, root string) (m *shard.
 }
 
 // OccursIn reports whether there is evidence that the training table of spec contains rows that the model was trained
-// on, in whichever order. Only numeric columns with many distinct values can give such evidence.
+// on, in whichever order. That takes the model's checksums, or numeric columns with many distinct values.
 func (t Trained) OccursIn(ctx context.Context, spec Spec, root string) bool {
 	o, whole, ok := spec.wholeTable()
 	if !ok {
 		return false
 	}
+	if t.changesIn(ctx, spec, root).SameRows {
+		return true
+	}
 	found, err := tables.HasTrainedRows(ctx, o, spec.env(root), whole, t.Fit.Columns, t.Records)
 	return found && err == nil
 }
 
-// IsRenumberedIn reports whether the training table of spec has given the ids of the model's rows to other rows. The
-// table must have the column that the model's job names in data.row_id.
-func (t Trained) IsRenumberedIn(ctx context.Context, spec Spec, root string) bool {
+// changesIn compares the training table of spec with the model's checksums.
+func (t Trained) changesIn(ctx context.Context, spec Spec, root string) tables.Changes {
 	o, whole, ok := spec.wholeTable()
-	if !ok || t.Fit.Unseen == nil {
-		return false
+	if !ok || t.Fit.Unseen == nil || t.Fit.Unseen.Checksums == nil && t.Data.RowID() == "" {
+		return tables.Changes{}
 	}
-	found, err := tables.IsRenumbered(ctx, o, spec.env(root), whole, t.Data.RowID(), t.Fit.Unseen.Numbered)
-	return found && err == nil
+	// An error in the data is reported later.
+	changes, _ := tables.FindChanges(ctx, o, spec.env(root), whole, t.Data.RowID(), t.Fit.Unseen)
+	return changes
+}
+
+// HasOtherIDsIn reports whether there is evidence that the model's rows have other ids in the training table of spec.
+func (t Trained) HasOtherIDsIn(ctx context.Context, spec Spec, root string) bool {
+	return t.changesIn(ctx, spec, root).IDs
 }
 
 // IsHeldOutBy reports whether there is evidence that spec, which draws by content, holds out some of the model's training
-// rows. It needs the same kind of columns as OccursIn.
+// rows. It needs the same kinds of evidence as OccursIn.
 func (t Trained) IsHeldOutBy(ctx context.Context, spec Spec, root string) bool {
 	o, _, ok := spec.wholeTable()
 	if !ok {
 		return false
+	}
+	if spec.RowID() == "" && spec.Group() == "" && t.changesIn(ctx, spec, root).Inputs {
+		return true
 	}
 	train, _, _ := spec.splits()
 	found, err := tables.HoldsOutTrainedRows(ctx, o, spec.env(root), train, t.Fit.Columns)

@@ -186,7 +186,7 @@ func (m *Model) IsolatesUnseen(data *dataset.Spec, hashed *shard.Unseen) bool {
 
 	// Renamed columns give the same hashes, but fewer or more columns do not.
 	sameHashes := hashed.Seed == old.Seed && len(hashed.Columns) == len(old.Columns) && data.Group() == m.Training.Data.Group() &&
-		data.HashesLike(&m.Training.Data)
+		data.CanUseBound(&m.Training.Data, old)
 	drawn := shard.Test
 	if m.Training.Data.Test.Fraction == 0 {
 		drawn = shard.Validation

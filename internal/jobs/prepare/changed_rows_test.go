@@ -25,6 +25,8 @@ func monthlyExport(month, from, to int, key func(customer, row int) string) []st
 
 func customerKey(customer, _ int) string { return fmt.Sprintf("C%08x", uint32(customer)*2654435761) }
 
+func otherKey(customer, _ int) string { return customerKey(customer+1000, 0) }
+
 func rowNumber(_, row int) string { return fmt.Sprint(row + 1) }
 
 func frameIndex(_, row int) string { return fmt.Sprint(row) }
@@ -55,7 +57,7 @@ func TestChangedRowsKeepTheirSplitsByID(t *testing.T) {
 			}
 			second, err := resolveTable(t, root, text, exportHeader, rows, overrides...)
 			noError(t, err)
-			if second.Test == nil || second.Test.Manifest.Records < int64(len(rows)/10) {
+			if second.Test == nil || second.Test.Manifest.Records < int64(len(rows)/15) { // The bound for two hashes leaves about half of the fifth.
 				t.Fatalf("%s: the test set is missing or too small", name)
 			}
 			wantUntrained(t, second, trained)
@@ -69,11 +71,124 @@ func TestChangedRowsKeepTheirSplitsByID(t *testing.T) {
 		}
 	}
 
-	// A table that gives its old rows new keys has no rows that are known to be new.
-	rekeyed, err := resolveTable(t, root, continuedTable, exportHeader, monthlyExport(1, 0, 400, func(customer, _ int) string { return customerKey(customer+1000, 0) }))
+	// A table that gives its old rows both new keys and new values has no rows that are known to be new.
+	for _, from := range []int{0, 50} {
+		rekeyed, err := resolveTable(t, root, continuedTable, exportHeader, monthlyExport(1, from, 500, otherKey))
+		noError(t, err)
+		if !hasNoTestScore(rekeyed) {
+			t.Errorf("a table with new keys and values, from customer %d on, is tested", from)
+		}
+	}
+}
+
+func TestRowsWithOtherIDsKeepTheirTestScore(t *testing.T) {
+	backward := func(rows []string) []string {
+		return generate(len(rows), func(i int, _ *rand.Rand) string {
+			_, values, _ := strings.Cut(rows[len(rows)-1-i], ",")
+			return rowNumber(0, i) + "," + values
+		})
+	}
+	withoutKeys := generate(450, func(i int, _ *rand.Rand) string {
+		_, values, _ := strings.Cut(monthlyExport(0, 50+i, 51+i, rowNumber)[0], ",")
+		return values
+	})
+
+	for _, c := range []struct {
+		name, header string
+		old, now     []string
+	}{
+		{"renumbered", exportHeader, monthlyExport(0, 0, 400, rowNumber), monthlyExport(0, 50, 500, rowNumber)},
+		{"sorted and renumbered", exportHeader, monthlyExport(0, 0, 400, rowNumber), backward(monthlyExport(0, 0, 400, rowNumber))},
+		{"new keys", exportHeader, monthlyExport(0, 0, 400, customerKey), monthlyExport(0, 0, 500, otherKey)},
+		{"new keys, and fewer rows", exportHeader, monthlyExport(0, 0, 400, customerKey), monthlyExport(0, 50, 500, otherKey)},
+		{"no keys", "days,a,b,y", monthlyExport(0, 0, 400, customerKey), withoutKeys},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			root := t.TempDir()
+			first, err := resolveTable(t, root, automaticTable, exportHeader, c.old)
+			noError(t, err)
+			trainTo(t, first, 1, "first.safetensors")
+			trained := valuesBySplit(t, first, "a")[shard.Train]
+
+			second, err := resolveTable(t, root, continuedTable, c.header, c.now)
+			noError(t, err)
+			wantStable(t, second)
+			if !second.Isolated(shard.Test) {
+				t.Fatal("the job has no test set that counts as unseen")
+			}
+			wantUntrained(t, second, trained)
+			if id := second.Spec.Data.RowID(); id != "" {
+				t.Errorf("the job still identifies its rows by %q", id)
+			}
+
+			// The next model's bound refers to the inputs, and still covers the first model.
+			trainTo(t, second, 1, "second.safetensors")
+			trained = append(trained, valuesBySplit(t, second, "a")[shard.Train]...)
+			third, err := resolveTable(t, root, continuedTable, exportHeader, monthlyExport(0, 20, 600, rowNumber), "model=second.safetensors")
+			noError(t, err)
+			if !third.Isolated(shard.Test) {
+				t.Fatal("the third job has no test set that counts as unseen")
+			}
+			wantUntrained(t, third, trained)
+		})
+	}
+}
+
+// Categories have no quantiles, so only the model's checksums can show that these rows are old.
+func TestChangedCategoriesGetNoTestScore(t *testing.T) {
+	const header = "plan,c1,c2,c3,c4,c5,y"
+	table := func(rows, changed int) []string {
+		return generate(rows, func(i int, _ *rand.Rand) string {
+			random := rand.New(rand.NewPCG(uint64(i), 7))
+			plan := random.IntN(3)
+			if i < changed {
+				plan = (plan + 1) % 3
+			}
+			row := fmt.Sprint("p", plan)
+			for range 5 {
+				row += fmt.Sprint(",v", random.IntN(9))
+			}
+			return fmt.Sprint(row, ",", random.IntN(2) == 0)
+		})
+	}
+	root := t.TempDir()
+	first, err := resolveTable(t, root, automaticTable, header, table(400, 0))
 	noError(t, err)
-	if !hasNoTestScore(rekeyed) {
-		t.Error("a table with new keys is tested")
+	trainTo(t, first, 1, "first.safetensors")
+
+	reversed := table(400, 400)
+	slices.Reverse(reversed)
+	for name, c := range map[string]struct {
+		rows   []string
+		tested bool
+	}{
+		"a changed column":        {table(400, 400), false},
+		"and appended rows":       {table(500, 400), false},
+		"in another order":        {reversed, false},
+		"a quarter of the values": {table(400, 100), false},
+		"two corrected values":    {table(400, 2), true},
+		"only new rows":           {table(900, 0)[400:], true},
+	} {
+		second, err := resolveTable(t, root, continuedTable, header, c.rows)
+		noError(t, err)
+		if c.tested == hasNoTestScore(second) {
+			t.Errorf("%s: the job is tested: %t", name, !c.tested)
+		}
+	}
+}
+
+// Rows with equal inputs would otherwise share their second position, and be held out together.
+func TestIDsSpreadEqualInputsOverTheSplits(t *testing.T) {
+	rows := generate(1000, func(i int, random *rand.Rand) string {
+		return fmt.Sprintf("%s,v%d,%t", customerKey(i, 0), i%10, random.IntN(2) == 0)
+	})
+	j, err := resolveTable(t, t.TempDir(), automaticTable, "key,a,y", rows)
+	noError(t, err)
+	tested := valuesBySplit(t, j, "a")[shard.Test]
+	for v := range 10 {
+		if n := countShared(tested, []string{fmt.Sprint("v", v)}); n < 8 || n > 35 {
+			t.Errorf("%d of the 100 rows with the value %d are tested", n, v)
+		}
 	}
 }
 
@@ -98,16 +213,6 @@ func TestSerialNumbersAreToldFromRowNumbers(t *testing.T) {
 		if warned := warningsOf(second, "does not continue exactly"); warned != nil {
 			t.Errorf("%s: warnings about %v", name, warned)
 		}
-	}
-
-	renumbered, err := resolveTable(t, root, continuedTable, exportHeader, monthlyExport(0, 50, 500, rowNumber))
-	noError(t, err)
-	wantStable(t, renumbered)
-	if !hasNoTestScore(renumbered) {
-		t.Error("the renumbered rows count as new")
-	}
-	if id := renumbered.Spec.Data.RowID(); id != "" {
-		t.Errorf("the job still identifies its rows by %q", id)
 	}
 
 	onlyNew, err := resolveTable(t, root, continuedTable, exportHeader, monthlyExport(1, 400, 600, rowNumber))
@@ -174,6 +279,8 @@ func TestRoundedCopiesStayInOneSplit(t *testing.T) {
 		{"116.204", "116.2040023803711"}, // as a float32
 		{"0", "5.551115123125783e-17"},
 		{"123456789", "123456789.00000001"},
+		{"0.123456789012", "0.123457"},
+		{"-1162.0412345678", "-1162.041235"},
 	} {
 		originals := measurements(1, 150)
 		rows := generate(300, func(i int, _ *rand.Rand) string { return spellings[i/150] + "," + originals[i%150] })

@@ -87,7 +87,7 @@ func (h *heir) sameTask() bool {
 func (h *heir) encodingFields() (fields []nn.Field) {
 	// These fields select the records.
 	ofJob := []string{"name", "train", "test", "validation", "refit", "splitter", "unseen", "appended_at", "stride", "season", "broken", "masks",
-		"row_id", "rounded_copies",
+		"row_id", "rounded_copies", "checksums",
 		// These fields describe the syntax of the files.
 		"header", "names", "separator", "quotes", "encoding", "table", "sheet", "decimal", "dates", "missing_words", "coerce",
 		// These fields choose the columns.

@@ -58,19 +58,24 @@ func (r *resolver) inheritRowIdentity(ctx context.Context) (*job.Spec, error) {
 		return r.spec, nil
 	}
 
-	if old.Value("data.rounded_copies") == true {
-		d.Set("data.rounded_copies", true)
+	if rounding := old.Value("data.rounded_copies"); rounding != nil {
+		d.Set("data.rounded_copies", rounding)
 	}
 	id := old.Data.RowID()
 	switch {
-	case id == "" || dataset.FindRowID(ctx, d.Data, r.root, id) != id:
-	case trainedOn(r.start).IsRenumberedIn(ctx, d.Data, r.root):
-		d.Set("data.row_id", "")
-		d.Because("data.row_id", "%q numbers the rows of each table afresh, so it does not identify them", id)
+	case id == "" || d.Has("data.row_id") || dataset.FindRowID(ctx, d.Data, r.root, id) != id:
+	case trainedOn(r.start).HasOtherIDsIn(ctx, d.Data, r.root):
+		disregardID(d, id)
 	default:
 		d.Set("data.row_id", id)
 	}
 	return d.Apply()
+}
+
+// disregardID makes a job recognize its rows by their inputs, although its start model had the given id column.
+func disregardID(d *draft.Draft, id string) {
+	d.Replace("data.row_id", "")
+	d.Because("data.row_id", "the old rows have other values of %q now, so that column does not identify them", id)
 }
 
 // identifyRows chooses how a job recognizes its rows, unless a start model has decided that. copies describes the table.
@@ -79,8 +84,8 @@ func (r *resolver) identifyRows(ctx context.Context, d *draft.Draft, copies data
 		return
 	}
 
-	if copies.Rounded {
-		d.Set("data.rounded_copies", true)
+	if copies.Rounded != "" {
+		d.Set("data.rounded_copies", string(copies.Rounded))
 		d.Because("data.rounded_copies", "some rows differ only by rounding noise")
 	}
 	// A copy goes to the split of its original, whatever its own id is. With many copies, the model's bound would

@@ -27,6 +27,9 @@ func (r *resolver) splitByContent(context.Context) (*job.Spec, error) {
 		return r.spec, nil
 	}
 	d.Set("data.splitter", dataset.ContentSplitter)
+	if d.MayRefineSplits() && (!d.Has("data.splitter") || d.Data.DrawsByContent()) {
+		d.Set("data.checksums", true)
+	}
 	if _, err := d.Apply(); err != nil {
 		return nil, err
 	}
@@ -48,7 +51,7 @@ func (r *resolver) startBound(data *dataset.Spec) *shard.Unseen {
 	if r.given.Has("data.unseen") || !data.DrawsByContent() {
 		return nil
 	}
-	if bound := r.start.Unseen(data.Format); bound != nil && data.HashesLike(&r.start.Training.Data) {
+	if bound := r.start.Unseen(data.Format); bound != nil && data.CanUseBound(&r.start.Training.Data, bound) {
 		return bound
 	}
 	return nil
@@ -83,6 +86,12 @@ func (r *resolver) holdOutUnseen(ctx context.Context) (*job.Spec, error) {
 	// The bound is no protection for rows whose hashed values have changed.
 	if d.Has("data.appended_at") || !trainedOn(r.start).IsHeldOutBy(ctx, d.Data, r.root) {
 		return d.Spec, nil
+	}
+	if id := d.Data.RowID(); id != "" && bound.ByInputs && !r.given.Has("data.row_id") {
+		disregardID(d, id)
+		if _, err := d.Apply(); err != nil || !trainedOn(r.start).IsHeldOutBy(ctx, d.Data, r.root) {
+			return d.Spec, err
+		}
 	}
 	setUnseen(d, &shard.Unseen{Seed: bound.Seed, Columns: bound.Columns}, "as in the job that trained the start model")
 	dropTestSet(d, "their values or IDs have changed since, so they cannot be told from new rows")

@@ -49,11 +49,11 @@ type Holdout struct {
 	Group, Time      string // the column to split by, if any
 	Column, Copies   string // the values of Files.Column and Files.Copies, from whichever split sets them
 	// ByContent selects ContentSplitter, and Unseen holds the job field of that name. The format sets Hashed to the
-	// columns that it hashes, and Numbered to the value of shard.Unseen.Numbered.
+	// columns that it hashes, and Checksums to the value of shard.Unseen.Checksums.
 	ByContent bool
 	Unseen    shard.Unseen
 	Hashed    []string
-	Numbered  *shard.Numbered
+	Checksums *shard.Checksums
 
 	// Left describes the records that training leaves unseen. It is set by Split.Assigned, if ByContent is true.
 	Left  *shard.Unseen
@@ -116,7 +116,7 @@ func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split,
 		h.roles, h.sizes = roles, sizes
 		if c := plan.Content; c != nil {
 			below, gaps := c.Bound()
-			h.Left = &shard.Unseen{Below: below, Gaps: gaps, Seed: c.Seed, Columns: h.Hashed, Numbered: h.Numbered}
+			h.Left = &shard.Unseen{Below: below, Gaps: gaps, Seed: c.Seed, Columns: h.Hashed, ByInputs: c.CoversSecondHashes(), Checksums: h.Checksums}
 		}
 	}
 	s.Part.Roles, s.Part.Group = h.roles, ""

@@ -16,6 +16,9 @@ import (
 //
 // There is one bound for all classes, because a record may have been given another class since. The bound is thus
 // lower than the held-out fraction. A floor keeps it from falling below half of that fraction (see floor.go).
+//
+// A record may have two hashes, of its id and of its inputs, because nobody knows which of them will change (see
+// second.go).
 type Content struct {
 	// Below is the bound of the earlier models, or 1 if any record may be held out. Seed is the seed of the positions
 	// that it refers to.
@@ -29,7 +32,8 @@ type Content struct {
 	newGaps []int   // the gaps that the training records of this plan make
 	floor   float64 // records below this position are held out if at all possible
 
-	hashes  []uint64   // the hash of each record, indexed by its number
+	hashes  []uint64 // the hash of each record, indexed by its number
+	second  secondHashes
 	earlier [][]placed // the records of each earlier call of Draw, sorted by position
 	lowest  float64    // the lowest position of a training record so far, apart from those in gaps
 }
@@ -63,13 +67,23 @@ type placed struct {
 	record
 }
 
+func positionOf(hash, seed uint64) uint64 {
+	return stats.FingerprintWord(hash ^ stats.FingerprintWord(seed))
+}
+
+func fraction(position uint64) float64 { return float64(position>>11) / (1 << 53) }
+
 func (c *Content) place(r record, seed uint64) placed {
-	return placed{stats.FingerprintWord(c.hashes[r.number] ^ stats.FingerprintWord(seed)), r}
+	position := positionOf(c.hashes[r.number], seed)
+	if c.second.inUse {
+		position = min(position, positionOf(c.second.hashes[r.number], seed))
+	}
+	return placed{position, r}
 }
 
 // position returns the position of a record on the scale of c.Below.
 func (c *Content) position(r record) float64 {
-	return float64(c.place(r, c.Seed).position>>11) / (1 << 53)
+	return fraction(c.place(r, c.Seed).position)
 }
 
 // mayHold reports whether a record may be held out. A plan without a Content may hold out any record.
@@ -88,7 +102,7 @@ func (c *Content) mayHold(r record) bool {
 // sort sorts records by their position for a seed, and also returns them with these positions. Copies are sorted by
 // their key, so that the order of the file does not decide which class is held out.
 func (c *Content) sort(records []record, seed uint64) []placed {
-	// Positions are uniform, so a counting sort by their high bits leaves only short runs to compare.
+	// Positions are spread evenly enough that a counting sort by their high bits leaves only short runs to compare.
 	buckets := uint64(len(records)/8 + 1)
 	bucket := func(r placed) uint64 { return (r.position >> 32) * buckets >> 32 }
 	next := make([]uint32, buckets+1)
@@ -122,6 +136,7 @@ func (c *Content) sort(records []record, seed uint64) []placed {
 // removed from p.records, or each gets a hash of its own.
 func (p *Plan) settleCopies() {
 	c := p.Content
+	c.second.inUse = false // Copies are recognized by the first hash.
 	all := c.sort(p.records, c.Seed)
 	distinct := 0
 	for i := range all {
@@ -140,6 +155,7 @@ func (p *Plan) settleCopies() {
 		switch leader := c.firstOfEarlier(all[first]); {
 		case together && leader != r:
 			p.Follow(int64(r.number), int64(leader.number))
+			c.second.follow(r.record, leader.record)
 			continue
 		case i > first:
 			c.hashes[r.number] = stats.FingerprintWord(c.hashes[r.number] + uint64(i-first))
@@ -147,6 +163,7 @@ func (p *Plan) settleCopies() {
 		p.records = append(p.records, r.record)
 	}
 	c.earlier = append(c.earlier, all)
+	c.second.useFor(p.records)
 }
 
 // firstOfEarlier returns the first copy of r from an earlier call of Draw, or r itself if there is none.

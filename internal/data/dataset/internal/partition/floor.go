@@ -31,6 +31,9 @@ func (c *Content) isBelowFloor(r record) bool {
 func (c *Content) raiseFloor(held float64, seed uint64) {
 	// With another seed, the set does not take the lowest positions, so a floor would change the draw of every class.
 	if c != nil && (seed == c.Seed || c.Below < 1) {
+		if c.second.inUse { // Twice as many records lie below a low position.
+			held /= 2
+		}
 		c.floor = max(c.floor, held/2)
 	}
 }
@@ -90,6 +93,10 @@ func (c *Content) noteTraining(records []record) {
 		case !c.mayHold(r): // The bound and the gaps of the earlier models already exclude this record.
 		case position < c.floor:
 			c.newGaps = append(c.newGaps, cellOf(position))
+			if c.second.inUse { // The record's other position may be below the bound too.
+				higher := max(positionOf(c.hashes[r.number], c.Seed), positionOf(c.second.hashes[r.number], c.Seed))
+				c.newGaps = append(c.newGaps, cellOf(fraction(higher)))
+			}
 		default:
 			c.lowest = min(c.lowest, position)
 		}

@@ -18,13 +18,13 @@ type rowHasher struct {
 	images        *imageReader
 	// skipsMissing is true if a row without a group is related to no other row, as in a stratified split.
 	skipsMissing bool
-	rounds       bool // the value of CSV.RoundedCopies
+	rounding     Rounding // the value of CSV.RoundedCopies
 }
 
 // newRowHasher chooses the columns to hash, and records them in h. It also gives the plan its rule for copies.
 func (s csvSource) newRowHasher(ctx context.Context, h *core.Holdout, plan *partition.Plan, rows *tablefile.Rows) (*rowHasher, error) {
 	o := s.opts
-	r := &rowHasher{images: s.locateImages(ctx, imageColumns(o), NamedColumns(o)), skipsMissing: plan.Key != partition.ByGroup, rounds: o.RoundedCopies}
+	r := &rowHasher{images: s.locateImages(ctx, imageColumns(o), NamedColumns(o)), skipsMissing: plan.Key != partition.ByGroup, rounding: o.RoundedCopies}
 
 	// An id is hashed like a group, which usually has only one row.
 	group, field := h.Group, h.Field("group")
@@ -39,9 +39,20 @@ func (s csvSource) newRowHasher(ctx context.Context, h *core.Holdout, plan *part
 		r.group = columnSet{{at[0], core.ColCategory}}
 	}
 
-	// Hash the same columns as the start model did. If some are missing, they have probably been renamed, so the
-	// job's own inputs take their place.
-	names, index := h.Unseen.Columns, rows.Index()
+	r.inputs, h.Hashed = hashedInputs(o, rows, h.Unseen.Columns)
+
+	plan.Content.Together = func(rows, distinct int) bool {
+		// More frequent copies have the setting "together", unless FindCopies has found that chance explains them.
+		rare := float64(rows-distinct) < minCopies*float64(rows)
+		return o.RowID != "" || h.Copies == core.CopiesTogether || h.Copies != core.CopiesApart && rare
+	}
+	return r, nil
+}
+
+// hashedInputs returns the columns that a start model has hashed, which have the given names. If some are missing, they
+// have probably been renamed, so the job's own inputs take their place. It also returns the names of its result.
+func hashedInputs(o *CSV, rows *tablefile.Rows, names []string) (columnSet, []string) {
+	index := rows.Index()
 	isMissing := func(name string) bool { _, ok := index[name]; return !ok }
 	if len(names) == 0 || slices.ContainsFunc(names, isMissing) {
 		inputs, _ := inputsAndTargets(o, rows)
@@ -51,17 +62,12 @@ func (s csvSource) newRowHasher(ctx context.Context, h *core.Holdout, plan *part
 			names = append(names, rows.Names[c.at])
 		}
 	}
-	h.Hashed = names
-	for _, name := range names {
-		r.inputs = append(r.inputs, typedColumn{index[name], ColumnType(o, name)})
-	}
 
-	plan.Content.Together = func(rows, distinct int) bool {
-		// More frequent copies have the setting "together", unless FindCopies has found that chance explains them.
-		rare := float64(rows-distinct) < minCopies*float64(rows)
-		return o.RowID != "" || h.Copies == core.CopiesTogether || h.Copies != core.CopiesApart && rare
+	var columns columnSet
+	for _, name := range names {
+		columns = append(columns, typedColumn{index[name], ColumnType(o, name)})
 	}
-	return r, nil
+	return columns, names
 }
 
 // hash returns the hash of the current row's group or id, or else of its inputs.
@@ -91,10 +97,8 @@ func (r *rowHasher) content(columns columnSet, rows *tablefile.Rows) (hash uint6
 				file = []byte(rows.Field(c.at))
 			}
 			hash += stats.Fingerprint(file)
-		case isNumber && r.rounds:
-			hash += math.Float64bits(withoutNoise(v))
 		case isNumber:
-			hash += math.Float64bits(v)
+			hash += math.Float64bits(r.rounding.apply(v))
 		case !isMissing(rows, c.at, core.ColNumber):
 			hash += stats.Fingerprint(strings.TrimSpace(rows.Field(c.at)))
 		default:

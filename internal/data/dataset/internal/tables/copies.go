@@ -27,40 +27,63 @@ const (
 
 // Copies describes the rows of a table that have equal inputs.
 type Copies struct {
-	Rare    bool // Some rows repeat, but fewer than minCopies.
-	Many    bool // More rows repeat than that, and than chance explains.
-	Rounded bool // Some rows are equal only apart from rounding noise.
+	Rare bool // Some rows repeat, but fewer than minCopies.
+	Many bool // More rows repeat than that, and than chance explains.
+	// Rounded is set if some rows are equal only apart from rounding noise. It is the rounding that finds the most of them.
+	Rounded Rounding
+}
+
+// repeatCounter samples the rows of a table by their rounded inputs.
+type repeatCounter struct {
+	rounding                        Rounding
+	ofInputs, ofExactInputs, ofRows stats.Sketch
+}
+
+func (c *repeatCounter) see(rows *tablefile.Rows, inputs, targets columnSet) {
+	fingerprint := inputs.fingerprint(rows, c.rounding)
+	c.ofInputs.Add(fingerprint)
+	// Keep the high bits of the inputs' fingerprint, so that all sketches sample the same rows.
+	if c.ofInputs.Counts[fingerprint] > 0 {
+		c.ofRows.Add(fingerprint ^ targets.fingerprint(rows, c.rounding)>>32)
+		c.ofExactInputs.Add(fingerprint ^ inputs.fingerprint(rows, NoRounding)>>32)
+	}
+}
+
+// merged returns the fraction of the rows that repeat another only because of the rounding.
+func (c *repeatCounter) merged() float64 {
+	return distinctFraction(&c.ofExactInputs) - distinctFraction(&c.ofInputs)
 }
 
 // FindCopies looks for rows with equal inputs.
 func FindCopies(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (Copies, error) {
 	s := csvSource{WithDefaults(o), e, whole}
 	var inputs, targets columnSet
-	var ofInputs, ofExactInputs, ofRows stats.Sketch
+	counter, toDecimals := &repeatCounter{rounding: ToFloat32}, &repeatCounter{rounding: ToDecimals}
 	rows := 0.0
 	err := s.eachCounted(ctx, func(r *tablefile.Rows) error {
 		if rows++; rows == 1 {
 			inputs, targets = inputsAndTargets(s.opts, r)
 		}
-		fingerprint := inputs.fingerprint(r, true)
-		ofInputs.Add(fingerprint)
-		// Keep the high bits of the inputs' fingerprint, so that all sketches sample the same rows.
-		if ofInputs.Counts[fingerprint] > 0 {
-			ofRows.Add(fingerprint ^ targets.fingerprint(r, true)>>32)
-			ofExactInputs.Add(fingerprint ^ inputs.fingerprint(r, false)>>32)
-		}
+		counter.see(r, inputs, targets)
+		toDecimals.see(r, inputs, targets)
 		return nil
 	})
+	if toDecimals.merged() > counter.merged() {
+		counter = toDecimals
+	}
 
-	distinct := float64(rows * distinctFraction(&ofInputs))
+	distinct := float64(rows * distinctFraction(&counter.ofInputs))
 	repeats := rows - distinct
-	found := Copies{Rare: 0 < repeats && repeats < minCopies*rows, Rounded: distinctFraction(&ofExactInputs) > distinctFraction(&ofInputs)}
+	found := Copies{Rare: 0 < repeats && repeats < minCopies*rows}
+	if counter.merged() > 0 {
+		found.Rounded = counter.rounding
+	}
 	if err != nil || repeats < minCopies*rows || distinct < partition.FewDistinct {
 		return found, err
 	}
 
 	margin := float64(marginIfEqualTargets)
-	equalTargets := rows-float64(rows*distinctFraction(&ofRows)) >= 0.95*repeats
+	equalTargets := rows-float64(rows*distinctFraction(&counter.ofRows)) >= 0.95*repeats
 	if !equalTargets {
 		margin = marginOtherwise
 	}

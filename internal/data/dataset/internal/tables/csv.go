@@ -127,10 +127,12 @@ type CSV struct {
 	// AppendedAt lists the sizes that the training table had, in rows, each time before more rows were appended to it.
 	// The parts between these positions are split separately, so that appending rows moves no older row to another split.
 	AppendedAt []int
-	// RowID is the column that identifies a row. If it is set, a split by content hashes it instead of the inputs.
+	// RowID is the column that identifies a row. If it is set, a split by content hashes it as well as the inputs.
 	RowID string
 	// RoundedCopies makes rows count as copies even if their numbers differ by rounding noise.
-	RoundedCopies bool
+	RoundedCopies Rounding
+	// Checksums makes a split by content record shard.Unseen.Checksums.
+	Checksums bool
 	// Rules is the version of the parsing rules, which lets a model keep reading tables the way it did when it was
 	// trained. 0 selects the default version.
 	Rules int
@@ -190,7 +192,8 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 		Totals:           a.Text("totals"),
 		AppendedAt:       a.Ints("appended_at"),
 		RowID:            a.Text("row_id"),
-		RoundedCopies:    a.Bool("rounded_copies"),
+		RoundedCopies:    Rounding(a.Text("rounded_copies")),
+		Checksums:        a.Bool("checksums"),
 		Rules:            a.Int("rules"),
 	}
 	if targets := a.Texts("target"); len(targets) > 0 {

@@ -21,7 +21,7 @@ type relatedRows struct {
 	partStart   int64
 	// skipsMissing is true if a row without a group is related to no other row, as in a stratified split.
 	skipsMissing bool
-	rounds       bool // the value of CSV.RoundedCopies
+	rounding     Rounding // the value of CSV.RoundedCopies
 
 	columns  columnSet // the columns in which related rows agree
 	repeated []uint64  // the fingerprints of those columns that occur more than once, in ascending order
@@ -34,7 +34,7 @@ type relatedRows struct {
 // more than the plan of the split. A map from every fingerprint to its row would take up to five times as much.
 func (s csvSource) findRelatedRows(ctx context.Context, h *core.Holdout, key partition.Key) (*relatedRows, error) {
 	// A draw by group keeps the groups together by itself, but only within each part of the table.
-	r := &relatedRows{acrossParts: key == partition.ByGroup || h.Group == "" && h.Copies == core.CopiesAppended, rounds: s.opts.RoundedCopies}
+	r := &relatedRows{acrossParts: key == partition.ByGroup || h.Group == "" && h.Copies == core.CopiesAppended, rounding: s.opts.RoundedCopies}
 	r.skipsMissing = h.Group != "" && !r.acrossParts
 
 	// A draw that hashes the inputs keeps copies together by itself.
@@ -57,7 +57,7 @@ func (s csvSource) findRelatedRows(ctx context.Context, h *core.Holdout, key par
 		}
 
 		all = slices.Grow(all, max(int(rows.Expected())-len(all), 0))
-		all = append(all, r.columns.fingerprint(rows, r.rounds))
+		all = append(all, r.columns.fingerprint(rows, r.rounding))
 		return nil
 	})
 
@@ -83,7 +83,7 @@ func (r *relatedRows) follow(plan *partition.Plan, rows *tablefile.Rows) bool {
 	if len(r.repeated) == 0 || r.skipsMissing && isMissing(rows, r.columns[0].at, core.ColCategory) {
 		return false
 	}
-	i, repeats := slices.BinarySearch(r.repeated, r.columns.fingerprint(rows, r.rounds))
+	i, repeats := slices.BinarySearch(r.repeated, r.columns.fingerprint(rows, r.rounding))
 	if !repeats {
 		return false
 	}
@@ -121,27 +121,14 @@ func inputsAndTargets(o *CSV, rows *tablefile.Rows) (inputs, targets columnSet) 
 }
 
 // fingerprint returns a hash of the current row's values in the columns. It does not depend on their spelling, so 1.50
-// equals 1.5. If rounds is true, it does not depend on their rounding noise either.
-func (s columnSet) fingerprint(rows *tablefile.Rows, rounds bool) (hash uint64) {
+// equals 1.5, nor on the noise that the rounding removes.
+func (s columnSet) fingerprint(rows *tablefile.Rows, rounding Rounding) (hash uint64) {
 	for _, c := range s {
 		value := cellOf(rows, c.at, c.kind)
-		if rounds && !math.IsNaN(value.Number) {
-			value = leak.Number(withoutNoise(value.Number))
+		if rounding != NoRounding && !math.IsNaN(value.Number) {
+			value = leak.Number(rounding.apply(value.Number))
 		}
 		hash = stats.FingerprintWord(hash + value.Print)
 	}
 	return hash
-}
-
-// withoutNoise rounds a number to the precision with which a network reads it, so that 116.20399999999998 equals 116.204.
-// Stored models depend on its results.
-func withoutNoise(v float64) float64 {
-	switch rounded := float64(float32(v)); {
-	case math.Abs(v) >= 1<<24: // float32 would merge distinct integers, such as timestamps.
-		return math.Round(v)
-	case math.Abs(v) < 1e-9 && rounded == v: // Unlike a tiny measurement, the residue of 0.1+0.2-0.3 has few significant bits.
-		return 0
-	default:
-		return rounded
-	}
 }

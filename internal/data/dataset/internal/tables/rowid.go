@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/data/dataset/internal/tablefile"
 )
 
-// minID is the smallest number that counts as an id. A column that starts at 0 is usually the index of a data frame. The
-// next export would give the same numbers to other rows, whereas the inputs would still identify them.
+// minID is the smallest number that counts as an id. A column that starts at 0 is usually the index of a data frame, whose
+// numbers the next export gives to other rows. Hashing it would only make a later job's test set smaller.
 const minID = 1
 
 // FindRowID returns the column by which the rows of a table can be recognized after their inputs have changed, or "" if

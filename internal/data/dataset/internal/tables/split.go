@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 
@@ -42,11 +41,14 @@ func withSplitFields(fields []nn.Field) []nn.Field {
 		Summary: "the number of rows that the training table had before more were appended, or a list of such numbers. Each part is split " +
 			"separately, so that older rows stay in their splits. lockstep sets it when you continue a model. 0 declares that all rows are new"},
 		nn.Field{Name: "row_id", Type: nn.TypeText,
-			Summary: "the column that identifies each row. `splitter: 3` hashes it instead of the inputs, so that a row stays in its split when its values " +
-				"change. lockstep sets it if the model ignores a column of unique IDs. With `\"\"`, the inputs are hashed"},
-		nn.Field{Name: "rounded_copies", Type: nn.TypeBoolean,
-			Summary: "compares numbers with the precision of float32 when the table is split, so that rows which differ only by rounding noise " +
-				"count as copies. lockstep sets it if the table has such rows"})
+			Summary: "the column that identifies each row. `splitter: 3` hashes it as well as the inputs, so that a row stays in its split when its values " +
+				"change. lockstep sets it if the model ignores a column of unique IDs. With `\"\"`, only the inputs are hashed"},
+		nn.Field{Name: "rounded_copies", Type: nn.TypeText, Values: []string{string(ToFloat32), string(ToDecimals)},
+			Summary: "compares numbers with this precision when the table is split, so that rows which differ only by rounding noise " +
+				"count as copies. lockstep sets it if the table has such rows"},
+		nn.Field{Name: "checksums", Type: nn.TypeBoolean,
+			Summary: "stores a checksum of each whole column in the model, from which a job that continues it can tell that the rows or their " +
+				"IDs have changed. lockstep sets it together with `splitter: 3`"})
 }
 
 // assign decides which rows of the training file go to the training, validation and test sets, and returns s with that
@@ -98,18 +100,20 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 	marks, borders := marker{Holdout: h}, s.opts.AppendedAt
 	var at []int
 	var hasher *rowHasher
-	var numbers *numbering
+	var sums *summer
+	// Under a start model's bound, only the hashes that the bound refers to can be used.
+	hashesBoth := s.opts.RowID != "" && h.Group == "" && !h.IsRestricted()
 	err = s.eachCounted(ctx, func(rows *tablefile.Rows) (err error) {
 		if hasher == nil && plan.Content != nil {
 			if hasher, err = s.newRowHasher(ctx, h, plan, rows); err != nil {
 				return err
 			}
-			if s.opts.RowID != "" && h.Group == "" {
-				numbers = newNumbering(s.opts, hasher.group[0].at, rows)
+			if s.opts.Checksums && len(imageColumns(s.opts)) == 0 { // The sums would read every image once more.
+				sums = newSummer(s.opts, rows, hasher.inputs, s.opts.RowID, maxSummedRows)
 			}
 		}
-		if numbers != nil {
-			numbers.see(rows, math.MaxInt64)
+		if sums != nil {
+			sums.see(rows)
 		}
 		if at == nil && column != "" {
 			if at, err = rows.FindFor(field, []string{column}); err != nil {
@@ -132,6 +136,9 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 		if hasher != nil {
 			plan.Content.SetHash(rows.Number, hasher.hash(rows))
 		}
+		if hasher != nil && hashesBoth {
+			plan.Content.SetSecondHash(rows.Number, hasher.content(hasher.inputs, rows))
+		}
 		switch key {
 		case partition.ByNothing:
 			plan.Add(rows.Number, "")
@@ -144,7 +151,7 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 		}
 		return nil
 	})
-	h.Numbered = numbers.result()
+	h.Checksums = sums.checksums()
 	return err
 }
 

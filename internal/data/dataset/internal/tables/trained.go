@@ -199,7 +199,7 @@ func (s csvSource) numbersOf(ctx context.Context, columns []shard.Column, copied
 			return io.EOF
 		}
 		if copied {
-			fingerprint := inputs.fingerprint(rows, true)
+			fingerprint := inputs.fingerprint(rows, ToFloat32)
 			if seen[fingerprint] {
 				return nil
 			}

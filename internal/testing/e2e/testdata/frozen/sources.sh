@@ -304,8 +304,8 @@ short mean-weights "data: {$flats, train: flats.csv, target: sold, missing: mean
 freeze weighted-labels 'data: {train: flats.xlsx, target: extras, weight: rent}' 'model: auto' 'epochs: 2'
 
 # Release 0.13: how the rows of a table are recognized, and a validation set with every class.
-short split-row-id "data: {$flats, train: flats.csv, target: sold, missing: mean, $held, row_id: rent}" "$mlp" 'loss: cross_entropy' 'optimizer: adam'
-short split-rounded "data: {$flats, train: flats.csv, target: rent, missing: mean, $held, rounded_copies: true}" "$mlp" 'loss: mse' 'optimizer: adam'
+short split-row-id "data: {$flats, train: flats.csv, target: sold, missing: mean, $held, row_id: rent, checksums: true}" "$mlp" 'loss: cross_entropy' 'optimizer: adam'
+short split-rounded "data: {$flats, train: flats.csv, target: rent, missing: mean, $held, rounded_copies: float32}" "$mlp" 'loss: mse' 'optimizer: adam'
 short split-every-class "data: {$flats, train: flats.csv, target: city, missing: mean, $held, validation: {fraction: 0.01}, unseen: {below: 0.6, every_class: true}}" \
 	"$mlp" 'loss: cross_entropy' 'optimizer: adam'
 

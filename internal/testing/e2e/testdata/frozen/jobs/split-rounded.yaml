@@ -1,7 +1,7 @@
 version: "0.13"
 resolved: true
 name: split-rounded
-data: {format: table, train: flats.csv, test: {fraction: 0.25}, target: rent, columns: {city: category, extras: list, listed: date, sold: category}, missing: mean, rounded_copies: true, splitter: 3}
+data: {format: table, train: flats.csv, test: {fraction: 0.25}, target: rent, checksums: true, columns: {city: category, extras: list, listed: date, sold: category}, missing: mean, rounded_copies: float32, splitter: 3}
 model:
   - {dense: 24}
   - relu

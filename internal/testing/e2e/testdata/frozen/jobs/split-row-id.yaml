@@ -1,7 +1,7 @@
 version: "0.13"
 resolved: true
 name: split-row-id
-data: {format: table, train: flats.csv, test: {fraction: 0.25}, target: sold, columns: {city: category, extras: list, listed: date, sold: category}, missing: mean, row_id: rent, splitter: 3}
+data: {format: table, train: flats.csv, test: {fraction: 0.25}, target: sold, checksums: true, columns: {city: category, extras: list, listed: date, sold: category}, missing: mean, row_id: rent, splitter: 3}
 model:
   - {dense: 24}
   - relu
