@@ -286,6 +286,92 @@ HABITS = {
     "callback scales gradients": unsupported("callback", "trainer", callbacks=_callback("on_pre_optimizer_step", "net[-1].weight.grad.mul_(0.1)")),
     "callback sets the accumulation": unsupported("accumulation", "trainer", epoch="args.gradient_accumulation_steps = 3"),
 }
+_DRAWN = dict(HABITS)  # by compose, which would give other scripts for all seeds if there were more
+
+
+def _dataset(init: str, *lines: str) -> str:
+    """Return a dataset whose __getitem__ runs some lines, which set a factor for the record."""
+    body = "".join(f"\n        {line}" for line in lines)
+    return f"""\
+class Own(Dataset):
+    def __init__(self):
+        {init}
+    def __len__(self):
+        return records
+    def __getitem__(self, i):{body}
+        return X[i] * factor, Y[i]
+data = Own()"""
+
+
+def _stream(init: str, factor: str, before: str = "pass", after: str = "pass", *, has_length: bool = True) -> str:
+    return f"""\
+class Own(torch.utils.data.IterableDataset):
+    def __init__(self):
+        {init}
+    {"def __len__(self): return records" if has_length else ""}
+    def __iter__(self):
+        {before}
+        for i in range(records):
+            yield X[i] * ({factor}), Y[i]
+        {after}
+data = Own()"""
+
+
+_COUNTS = "self.reads += 1", "factor = 1 + (self.reads > 70)"
+_TAPE = 'class Tape:\n    def seek(self, to): pass\n    def read(self): return 1\n'  # a file without tell
+_FURTHER_CALL = "if epoch == 1:\n    self.trainer.fit_loop.max_epochs += 1"  # Lightning's training then needs a further call of fit
+
+# Datasets with a state of their own, and hooks that use it. Each habit has scripts of its own.
+STATEFUL = {
+    "list as the dataset's counter": habit("data", data=_dataset("self.seen = []", "self.seen.append(i)", "factor = 1 + (len(self.seen) > 100)")),
+    "counter under two names": habit(
+        "data", data="seen = []\n" + _dataset("self.log = seen", "self.log.append(i)", "factor = 1 + (len(seen) > 100)")
+    ),
+    "counter for one record": habit("data", data=_dataset("self.hits = 0", "self.hits = min(9, self.hits + (i == 2))", "factor = 1 + (self.hits > 2)")),
+    "set of seen records": habit("data", data=_dataset("self.seen = set()", "factor = 1 + (i in self.seen)", "self.seen.add(i)")),
+    "previous record": habit("data", data=_dataset("self.last = None", "factor = 3 if self.last is None else self.last", "self.last = X[i].sigmoid()")),
+    "counter beside a log": habit("data end", "lightning", data=_dataset("self.reads, self.log = 0, []", "self.log.append(i)", *_COUNTS), epoch=_FURTHER_CALL),
+    "hook resets the counter": habit("data", data=_dataset("self.reads = 0", *_COUNTS), epoch="if epoch == 2:\n    data.reads = 0"),
+    "hook reads the counter": habit(
+        "data rate", "plain", "lightning", data=_dataset("self.reads = 0", *_COUNTS), epoch='optimizer.param_groups[0]["lr"] = 5 / data.reads'
+    ),
+    "hook adds a key for one record": habit(
+        "data", data=_dataset("self.factors = {}", "factor = self.factors.get(i, 1) + random.random()"), epoch="data.factors[2] = 5"
+    ),
+    "hook adds a key for a counting dataset": habit(
+        "data", data=_dataset("self.reads, self.extra = 0, {}", *_COUNTS, 'factor += self.extra.get("gain", 0)'), epoch='data.extra["gain"] = epoch'
+    ),
+    "hook shortens a counting dataset": habit(
+        "data length", "plain", data=_dataset("self.reads = 0", *_COUNTS), epoch="global records\nrecords -= 8"
+    ),
+    "counter with limited batches": habit(
+        "data limit", "lightning", data=_dataset("self.reads = 0", *_COUNTS), settings='options["limit_train_batches"] = 5', epoch="data.reads -= 9"
+    ),
+    "hook calls set_epoch": habit(
+        "data",
+        data=_dataset("self.epoch = 0\n    def set_epoch(self, epoch): self.epoch = epoch", "factor = 1 + self.epoch"),
+        epoch="data.set_epoch(epoch)",
+    ),
+    "hook resets a stream's counter": habit(
+        "data limit", "plain", data=_stream("self.passes = 0", "1 + self.passes", after="self.passes += 1"), epoch="data.passes *= 2"
+    ),
+    "stream counts its passes": habit(
+        "data end limit mean", "plain", "lightning", data=_stream("self.passes = 0", "self.passes", "self.passes += 1", has_length=False)
+    ),
+    "hook changes what a stream ignores": habit(
+        "data limit mean", "plain", "lightning", data=_stream('self.config = {"gain": 2}', 'self.config["gain"]'), epoch='data.config["best"] = epoch'
+    ),
+    "counter beside a file without tell": unsupported(
+        "data end", "lightning", data=_TAPE + _dataset("self.reads, self.file = 0, Tape()", "self.file.read()", *_COUNTS), epoch=_FURTHER_CALL
+    ),
+    "hook adds a key for a stream": unsupported("data", "plain", data=_stream("self.extra = {}", 'self.extra.get("gain", 1)'), epoch='data.extra["gain"] = 2'),
+    "hook sets a stream's private variable": unsupported("data", "plain", data=_stream("self._gain = 1", "self._gain"), epoch="data._gain = 2"),
+    "hook sets what a stream reads by name": unsupported("data", "plain", data=_stream("pass", 'getattr(self, "gain", 1)'), epoch="data.gain = 2"),
+    "hook sets what a stream's lambda reads": unsupported(
+        "data", "plain", data="gain = lambda: knobs.penalty + 1\n" + _stream("self.gain = gain", "self.gain()"), epoch="knobs.penalty = 2"
+    ),
+}
+HABITS |= STATEFUL
 
 
 @dataclass
@@ -303,7 +389,7 @@ class Script:
     def add(self, generator: random.Random) -> None:
         """Add a random supported habit that suits the framework and the other habits."""
         topics = {topic for name in self.habits for topic in HABITS[name].topics.split()}
-        suitable = [name for name, x in HABITS.items() if self.framework in x.frameworks and topics.isdisjoint(x.topics.split())]
+        suitable = [name for name, x in _DRAWN.items() if self.framework in x.frameworks and topics.isdisjoint(x.topics.split())]
         self.habits.append(generator.choice([name for name in suitable if HABITS[name].is_supported]))
 
     def source(self) -> str:
@@ -321,10 +407,18 @@ def compose(seed: int) -> Script:
     generator = random.Random(seed)
     script = Script(generator.choice(["plain", "trainer", "lightning", "lightning"]), seed)
     if seed % 6 == 5:
-        names = [name for name, x in HABITS.items() if not x.is_supported]
+        names = [name for name, x in _DRAWN.items() if not x.is_supported]
         name = names[seed // 6 % len(names)]
         script = Script(generator.choice(HABITS[name].frameworks), seed, [name])
 
     for _ in range(generator.randint(2, 5) - len(script.habits)):
         script.add(generator)
     return script
+
+
+def stateful_scripts() -> list[Script]:
+    """Return a script for each habit of STATEFUL in each of its frameworks. If the habit is supported, it gets a random second one."""
+    scripts = [Script(framework, 300 + i, [name]) for i, (name, x) in enumerate(STATEFUL.items()) for framework in x.frameworks]
+    for script in filter(Script.is_supported, scripts):
+        script.add(random.Random(str(script)))
+    return scripts

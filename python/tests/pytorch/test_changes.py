@@ -366,16 +366,15 @@ def test_a_dataset_without_a_loader_is_read_again() -> None:
         Script().fit(data=records, batch_size=16, on_epoch=lambda epoch: records.set_epoch(epoch.number), epochs=2)
 
 
-def test_only_the_epoch_of_a_dataset_with_set_epoch_may_change_in_silence() -> None:
-    records = Paced()
-    with pytest.warns(UserWarning, match="the attribute Paced.size"):
-        Script().fit(data=DataLoader(records, 16), on_epoch=lambda epoch: vars(records).update(epoch=9, size=epoch.number), epochs=2)
+@pytest.mark.filterwarnings("error:a callback has changed")
+def test_a_dataset_with_set_epoch_follows_a_callback() -> None:
+    def change(records: Paced) -> None:
+        records.set_epoch(records.epoch + 1)
+        records.transforms = [torch.tanh]
 
-
-def test_a_change_of_data_that_cannot_be_read_again_is_refused() -> None:
-    records = Paced(is_random=True)
-    with refused("changed the training data .Paced.transforms.*already prefetched"):
-        Script().fit(data=DataLoader(records, 16), on_epoch=lambda _: setattr(records, "transforms", [Noise(True)]))
+    got, records = Script(), Paced(is_random=True)
+    got.fit(data=DataLoader(records, 16), on_epoch=lambda _: change(records), epochs=2)
+    assert_follows_the_loop(got, fresh := Paced(is_random=True), lambda: change(fresh))
 
 
 LEVEL = {"noise": 0.1, "jitter": 1.0}
@@ -624,7 +623,11 @@ class ScaledStream(IterableDataset):
 
 
 def test_a_setting_of_a_prefetched_stream_stops_the_training() -> None:
-    records = ScaledStream()
+    class Stateless(ScaledStream):
+        def __iter__(self) -> Iterator[Batch]:
+            return zip(X * self.scale, Y, strict=True)
+
+    records = Stateless()
     with refused("changed the training data .*scale. after epoch 1.*already prefetched.*once for each stage.*loads the weights after step 4"):
         Script().fit(data=DataLoader(records, 16), on_epoch=lambda _: setattr(records, "scale", 0.5))
 

@@ -1,6 +1,6 @@
 """A script gives the same weights with fit as in its own framework, or fit raises an error. A warning is not enough.
 
-LOCKSTEP_TIER=all runs 300 scripts, and otherwise a few of them run. A failing test prints its script.
+LOCKSTEP_TIER=all runs over 300 scripts, and otherwise a few of them run. A failing test prints its script.
 """
 
 import os
@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 import torch
-from habits import HABITS, Script, compose
+from habits import HABITS, Script, compose, stateful_scripts
 
 import lockstep.torch
 
-SCRIPTS = [compose(seed) for seed in range(300)]
+SCRIPTS = [compose(seed) for seed in range(300)] + stateful_scripts()
 _PACKAGES = {"plain": (), "lightning": ("lightning", "torchmetrics"), "trainer": ("transformers", "accelerate")}
 
 

@@ -367,7 +367,7 @@ class Drawing(D.Dataset):
         return 4
 
     def __getitem__(self, i: int) -> tuple[Tensor, Tensor]:
-        self.reads += i == 1
+        self.reads += i == 1 and self.source == "a counter"
         return X[i] + (NOISE[self.source](self) if i == 1 else 0), torch.tensor(i)
 
 

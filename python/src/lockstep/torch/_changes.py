@@ -3,8 +3,8 @@
 The rule is to compare before and after: tensors and settings by value, the loss by its trace, and the data by a few records.
 Any difference makes a further job, so a false alarm costs only time.
 
-Streams, and loaders with their own batch_sampler or set_epoch, cannot be read again. If such a loader has read ahead, a change
-of its settings stops the training.
+Streams, and loaders with their own batch_sampler, set_epoch or memory, cannot be read again. If such a loader has read ahead, a
+change of its settings stops the training.
 
 Some changes are noticed late or never. A change that on_step makes to a variable of an imported module, or to one in __slots__,
 may be noticed only later. A loader that runs during the training can usually change its data without a further job, unless the
@@ -24,10 +24,10 @@ from lockstep._warnings import warn
 from lockstep.torch._capture._modes import following_modes, in_modes, modes_of
 from lockstep.torch._capture._variables import ABSENT, ELEMENTS, Elements, Snapshot, Variable, same
 from lockstep.torch._capture._wrappers import replaced
-from lockstep.torch._feed._counting import first_setting
 from lockstep.torch._feed._layout import checksum
-from lockstep.torch._feed._loader import parts_of
+from lockstep.torch._feed._memory import first_setting, is_of_set_epoch
 from lockstep.torch._feed._probe import can_probe, probe
+from lockstep.torch._feed._seeds import parts_of
 from lockstep.torch._job import Job
 from lockstep.torch._private import has_hooks, version
 from lockstep.torch._recipe._schedule import state_of
@@ -76,7 +76,7 @@ class Monitor:
 
         preview = job.data.preview
         has_workers = isinstance(self._data, DataLoader) and self._data.num_workers > 0
-        self._can_probe = can_probe(self._data) and (not preview or preview.stream.bookmarks.usable or has_workers)
+        self._can_probe = can_probe(self._data) and (not preview or (not preview.is_stateful and (preview.stream.bookmarks.usable or has_workers)))
 
     def difference(self) -> str | None:
         """Return None if the step still computes the job's loss, and else a quoted line. The module must have the present weights."""
@@ -225,33 +225,48 @@ class Monitor:
         change.of_network |= bool(change.replaced.keys() & {"optimizer", "loss"})
 
     def _compare_data(self, change: Change, *, read_ahead: bool) -> None:
-        own = [x for x in change.variables if x.kind == "data" and not _is_epoch(x)]
-        public = [variable.name for variable in own if "._" not in variable.name and variable.name[0] != "_"]
+        own = [x for x in change.variables if x.kind == "data" and not (type(x.new) is int and is_of_set_epoch(x))]
+        public = [variable.name for variable in own if variable.is_public()]
         change.of_loader = bool(own) and not read_ahead
         change.of_data = "data" in change.replaced
         if self._job.data.preview:  # reading could disturb a running loader, so that needs a suspicion
             self._records = self._earlier(own) if own and read_ahead else None
 
-        if read_ahead and self._records is None and public:
-            self._check_prefetched(change, [x for x in own if x.name in public])
-        elif read_ahead and (self.has_other_data() or (any(self._is_edit(x) for x in own if x.name in public) and self._has_other_records())):
+        if own and self._has_other_length():
+            change.what.append("the length of the training data")
+            change.of_data = True
+        elif read_ahead and self._records is None and own:
+            self._check_prefetched(change, own)
+        elif read_ahead and (self.has_other_data() or self._has_edits([x for x in own if x.is_public() and self._is_edit(x)])):
             public = [name for name in public if name != "list"]  # of batches
             change.what.append(f"the training data ({_some(public)})" if public else "the training data")
             change.of_data = True
         if change.of_data:
             change.doubt = _EVALUATION
 
+    def _has_other_length(self) -> bool:
+        """Report whether a fed loader has another number of batches than the epochs of the job."""
+        source = (preview := self._job.data.preview) and preview.stream.source
+        return bool(source and source.records and len(source.loader) != source.batches)
+
     def _check_prefetched(self, change: Change, variables: list[Variable]) -> None:
         """Judge the changed variables of a loader that has read ahead and cannot be read again."""
-        snapshot = Snapshot({"data": {"loader": self._data}}, without=self._job.step.modules())  # a collate_fn may lead to the module
-        if setting := first_setting(variables, snapshot):
+        if setting := self._first_setting(variables):
             change.what.append(f"the training data ({setting.name})")
             change.obstacle = f"fit has already prefetched later batches, and cannot read this loader again. To change its data, {in_stages()}"
-        else:
+        elif public := [x.name for x in variables if x.is_public()]:
             warn(
-                f"a callback has changed the attribute {variables[0].name}, but the change does not affect the batches that fit has "
+                f"a callback has changed the attribute {public[0]}, but the change does not affect the batches that fit has "
                 f"already prefetched. To change the data at an exact step, {in_stages()}"
             )
+
+    def _first_setting(self, variables: list[Variable]) -> Variable | None:
+        snapshot = Snapshot({"data": {"loader": self._data}}, without=self._job.step.modules())  # a collate_fn may lead to the module
+        return first_setting(variables, snapshot)
+
+    def _has_edits(self, edits: list[Variable]) -> bool:
+        """Report whether some variables may have changed records that the probe does not read. Fed records cannot be compared."""
+        return bool(edits) and (self._first_setting(edits) is not None if self._job.data.preview else self._has_other_records())
 
     def _is_edit(self, variable: Variable) -> bool:
         """Report whether a variable may have changed a few records, unlike a setting or a list that is only shuffled."""
@@ -335,12 +350,6 @@ def _modes_after_train(module: nn.Module) -> dict[nn.Module, bool]:
     with in_modes(modes_of(module)):
         module.train()
         return modes_of(module)
-
-
-def _is_epoch(variable: Variable) -> bool:
-    """Report whether a variable is the number that its owner's set_epoch stores, which fit calls itself."""
-    code = getattr(getattr(variable.owner, "set_epoch", None), "__code__", None)
-    return code is not None and type(variable.new) is int and variable.key in code.co_names
 
 
 def _some(names: list[str]) -> str:

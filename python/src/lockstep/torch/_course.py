@@ -19,9 +19,8 @@ from lockstep._warnings import warn
 from lockstep.torch._changes import Change
 from lockstep.torch._compare._step import ReadsPadding
 from lockstep.torch._feed._feeding import Feeding
-from lockstep.torch._feed._loader import parts_of
 from lockstep.torch._feed._reading import Splits
-from lockstep.torch._feed._seeds import Generators, State, own_snapshot, seeded, snapshot
+from lockstep.torch._feed._seeds import Generators, State, own_snapshot, parts_of, seeded, snapshot
 from lockstep.torch._feed._stream import Start
 from lockstep.torch._job import Job
 from lockstep.torch._private import BatchNorm
@@ -212,8 +211,6 @@ class Course:
     def _plan_reading(self) -> None:
         place, preview = self.place, self._data.preview
         start = preview.stream.start_of(place.position) if preview else None
-        if preview and start:  # the new data are read from the start of that pass
-            preview.stream.counters.rewind(start[0])
         epochs, within = divmod(place.position, self._data.whole_epoch())
         has_drawn = preview or "draws" in self._data.order or (place.reading and not place.reading.generators)
         generators = None if has_drawn else _generators_after(self._data.loader, epochs - self._first_epoch)

@@ -50,6 +50,7 @@ class Epoch:
     lr: list[float]
     """The rate that the optimizer and its scheduler have given each parameter group for the last step, with the changes of a plan."""
     _stopped: bool = field(default=False, init=False, repr=False)
+    _has_overread: bool = field(default=False, init=False, repr=False)  # the loader's memory is already that of a later step
     _rates: Callable[[int], list[float]] = field(default=lambda _: [], init=False, repr=False, compare=False)  # like lr, for any step of the job
 
     def stop(self) -> None:
@@ -211,6 +212,7 @@ class Epochs:
             position = self._course.position(step, number if ends_epoch else 0)
             epoch = Epoch(self._epochs + number, self._start + step, self._course.of_epoch(metrics, position), self._schedule.rates(step))
             epoch._rates = lambda step: self._schedule.rates(step - self._start)
+            epoch._has_overread = bool(fed and fed.is_stateful and fed.stream.is_past(position))
             self._run(callbacks, epoch, file, position, thorough=thorough)
         elif callbacks and fed and self._start + step < self._relay.seen and self._relay.script.decides_data():
             warn(
@@ -234,7 +236,7 @@ class Epochs:
         mark_stepped(self._schedule.optimizer)
 
         follower, failure, loss = own.follower, None, epoch.metrics.get("train_loss")
-        read_ahead = not self._preview or self._preview.stream.position > position
+        read_ahead = not self._preview or self._preview.stream.is_past(position)
         with self._monitor.watching(relay.snapshot(), step, read_ahead=read_ahead, goes_on=not is_last, thorough=thorough) as change:
             try:
                 _call_all(callbacks, epoch)
@@ -321,6 +323,9 @@ class Epochs:
         moves_scheduler = change.of_recipe and self._schedule.scheduler is not None
         if self._schedule.plan and (moves_scheduler or self._course.left(position, step) <= 0):
             return "adjust has replaced your learning rate schedule and number of steps, so remove adjust"
+
+        if change.of_data and self._preview and self._preview.is_stateful and position % self._job.data.whole_epoch():
+            return "the dataset keeps a state that reading this epoch again would advance, so make the change at the end of an epoch"
 
         holds_out = [key for key in self._course.training.changed() if key.startswith("data.")]
         if holds_out and position % self._job.data.whole_epoch():

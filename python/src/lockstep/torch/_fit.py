@@ -131,7 +131,8 @@ def fit(
     restore = snapshot(*training.splits.values())
     try:
         with ExitStack() as loading, scratch() as folder, ExitStack() as exits:
-            return _train(Path(folder), training, Feeding(cluster, exits), callbacks, out, trainer_loading or loading)
+            feeding = Feeding(cluster, exits, has_callbacks=bool(callbacks.on_epoch or callbacks.on_step))
+            return _train(Path(folder), training, feeding, callbacks, out, trainer_loading or loading)
     except BaseException:
         restore()  # the same call then draws the same data, and finds its checkpoint
         raise

@@ -29,7 +29,8 @@ from lockstep.torch._capture._variables import Snapshot
 from lockstep.torch._changes import Change
 from lockstep.torch._course import Course
 from lockstep.torch._feed import _handover
-from lockstep.torch._feed._loader import parts_of
+from lockstep.torch._feed._collation import follows_generators
+from lockstep.torch._feed._seeds import parts_of
 from lockstep.torch._feed._stream import Stream
 from lockstep.torch._job import JOB_FILE, PLACEMENT
 from lockstep.torch._recipe._schedule import load_state, plain_optimizer, state_of
@@ -181,6 +182,9 @@ class Relay:
             self._compare_data(preview.stream)
         if has_earlier:
             self._restore(_handover.load_note(self._note))
+        shared = self.script.shared_with(preview.written) if preview and not self._call.flags.get("unfinished") else None
+        if preview and shared and not follows_generators(preview.stream.source.loader):  # otherwise it is only a cache
+            raise self._cannot_continue(f"reading the loader again would not repeat their changes of {shared}")
         if preview and preview.stream.fingerprint.is_pending and self.script.decides_data():
             preview.stream.fingerprint.abandon()
             warn(

@@ -34,6 +34,11 @@ class Script:
     def decides_data(self) -> bool:
         return any(self._changed[key].kind == "data" for key in self._decisive)
 
+    def shared_with(self, variables: Iterable[Variable]) -> str | None:
+        """Name one of some variables that a callback has also changed. The keys that a cache gains do not count."""
+        own = (x for x in variables if not (x.old is ABSENT and isinstance(x.owner, dict)))
+        return next((self._changed[key].name for x in own if (key := (self._names.get(id(x.owner), ""), x.key)) in self._decisive), None)
+
     def note(self, variables: Iterable[Variable], *, decisive: bool) -> None:
         """Take the changes of a callback. An owner that is newer than the call is saved with the variable that holds it."""
         for variable in variables:

@@ -8,7 +8,7 @@ functions see tainted attributes and outer variables, and must not return them. 
 import ast
 import linecache
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from types import CodeType
 
@@ -19,7 +19,6 @@ _Function = ast.FunctionDef | ast.Lambda
 _LOGGING = re.compile(r"p?print|log|log_dict|log_metrics?|debug|info|warn|warning|error|add_scalars?|set_postfix|set_description")
 _REPORTING = re.compile(rf"{_LOGGING.pattern}|append|extend|write|save|exit|breakpoint|set_trace")
 _IN_PLACE = re.compile(r"\.(\w*[^_]_|append|extend)")  # methods that change a tensor or a list
-_ADDING = ("append", "extend", "add", "setdefault")  # methods of containers
 _MAX_CALLERS = 4  # of a helper that is followed
 _COMPREHENSIONS = {"<listcomp>", "<setcomp>", "<dictcomp>", "<genexpr>"}  # they belong to the statement of their caller
 
@@ -27,13 +26,13 @@ _COMPREHENSIONS = {"<listcomp>", "<setcomp>", "<dictcomp>", "<genexpr>"}  # they
 class Source:
     """The functions that a step may call: entry, unless that is None, and those of some files.
 
-    attributes are those that PyTorch's own code reads, which is not searched. running names further functions that are called.
+    attributes are those that PyTorch's own code reads, which is not searched. running has further functions that are called.
     """
 
-    def __init__(self, files: Iterable[str], entry: CodeType | None, attributes: Iterable[str], running: Iterable[str] = ()) -> None:
+    def __init__(self, files: Iterable[str], entry: CodeType | None, attributes: Iterable[str], running: Iterable[CodeType] = ()) -> None:
         self._attributes = {f".{name}" for name in attributes}
-        self._files, self._entry = set(files), entry
-        self._running = {"forward", "__call__", *running}  # the names of functions that are known to run
+        self._files, self._entry, self._codes = set(files), entry, list(running)
+        self._running = {"forward", "__call__"}  # the names of functions that are known to run
         self._parsed: dict[str, list[_Function]] = {}
 
     def read(self) -> None:
@@ -83,17 +82,27 @@ class Source:
             more |= {name, f"{name}()"}
         return more != names and self.names_reach_loss(more, trusts_calls=trusts_calls)
 
-    def written(self) -> set[str]:
-        """Return the names that the running functions assign, or to which they add items."""
-        functions = self._called(None)
-        adding = (x.value for f in functions for x in ast.walk(f) if isinstance(x, ast.Attribute) and x.attr in _ADDING)
-        return set(map(_name, adding)).union(*map(_targets, functions))
+    def constant_keys(self, names: Collection[str]) -> set[object]:
+        """Return the keys that the running functions look up in a dict with some names, or none if they also use it in another way."""
+        keys, uses = dict[ast.AST, object](), set[ast.AST]()
+        for node in (node for function in self._called(None) for node in ast.walk(function)):
+            match node:
+                case (
+                    ast.Subscript(value=owner, slice=ast.Constant(value=key))
+                    | ast.Call(func=ast.Attribute(value=owner, attr="get"), args=[ast.Constant(value=key), *_])
+                ):
+                    keys[owner] = key
+                    uses.update([node] if isinstance(owner, ast.Subscript) and _name(owner) in names else [])  # a nested dict
+                case ast.Name() | ast.Attribute() if _name(node) in names:
+                    uses.add(node)
+        return {keys[use] for use in uses} if uses <= keys.keys() else set()
 
     def _called(self, entry: _Function | None) -> list[_Function]:
         """Return entry, the functions that are known to run, and those that any of them names."""
         functions = [function for file in self._files for function in self._functions(file)]
         named, called = set(self._running), list[_Function]()
-        while new := [f for f in functions if f not in called and (f is entry or getattr(f, "name", None) in named)]:
+        known = {entry, *(function for code in self._codes for function in self._definitions(code))}
+        while new := [f for f in functions if f not in called and (f in known or getattr(f, "name", None) in named)]:
             called += new
             named |= {_name(node).lstrip(".") for function in new for node in ast.walk(function)}
         return called
@@ -116,11 +125,14 @@ class Source:
         return self._parsed[file]
 
     def definition(self, code: CodeType) -> _Function | None:
+        return next(self._definitions(code), None)
+
+    def _definitions(self, code: CodeType) -> Iterator[_Function]:
+        """Several lambdas may share a line."""
         for function in self._functions(code.co_filename):
             first = min(node.lineno for node in (function, *getattr(function, "decorator_list", ())))
             if (getattr(function, "name", "<lambda>"), first) == (code.co_name, code.co_firstlineno):
-                return function
-        return None
+                yield function
 
 
 class _Flow:
@@ -254,6 +266,8 @@ def _name(node: ast.AST) -> str:
             return _name(node.value)
         case ast.Attribute():
             return f".{node.attr}"
+        case ast.Call(func=ast.Name(id="getattr"), args=[_, ast.Constant(value=str(name)), *_]):
+            return f".{name}"
     return ""
 
 
@@ -273,16 +287,6 @@ def _has_caller(function: _Function, others: Iterable[_Function]) -> bool:
         return False
     nodes = (node for other in others if getattr(other, "name", "") != function.name for node in ast.walk(other))
     return _name_in_calls(function) in map(_name, nodes)
-
-
-def incremented(function: _Function) -> Iterator[str]:
-    """Yield the names that a function computes from their own values, as in `self.calls += 1` or `turn = (turn + 1) % 4`."""
-    for node in ast.walk(function):
-        match node:
-            case ast.AugAssign(target=target):
-                yield _name(target)
-            case ast.Assign(targets=[target], value=ast.BinOp() as value) if _name(target) in map(_name, ast.walk(value)):
-                yield _name(target)
 
 
 def _free_variables(function: _Function) -> set[str]:

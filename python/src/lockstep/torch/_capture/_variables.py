@@ -45,8 +45,10 @@ class Variable(NamedTuple):
 
     def identifier(self) -> str:
         """Return the name as Source knows it: "x" for the variable x and its items, and ".x" for such an attribute."""
-        _, dot, last = re.sub(r"\[.*?\]", "", self.name).rpartition(".")
-        return dot + last
+        return _identifier(self.name)
+
+    def is_public(self) -> bool:
+        return "._" not in self.name and self.name[0] != "_"
 
     def get(self) -> Any:
         return contents(self.owner).get(self.key, ABSENT)
@@ -69,6 +71,7 @@ class Snapshot:
         self.objects: dict[str, Any] = {}  # by unique names
         self._found: list[tuple[str, str, Any, dict[Any, Any]]] = []
         self._seen = {id(x) for x in without}
+        self._paths: dict[int, list[str]] = {}  # all that lead to an object, by its id
 
         further: list[tuple[str, Any, int]] = []
         for kind, named in roots.items():
@@ -80,7 +83,10 @@ class Snapshot:
         pending, others = deque(roots), []
         while pending:
             name, x, depth = pending.popleft()
-            if id(x) in self._seen or depth > _DEPTH or issubclass(type(x), _SCALARS):
+            if depth > _DEPTH or issubclass(type(x), _SCALARS):
+                continue
+            self._paths.setdefault(id(x), []).append(name)
+            if id(x) in self._seen:
                 continue
             if kind == "recipe" and not isinstance(x, _RECIPE):
                 others.append((name, x, depth))
@@ -98,6 +104,17 @@ class Snapshot:
         """Report whether any variable now has an object."""
         return any(x is value for _, _, owner, _ in self._found for x in contents(owner).values())
 
+    def variables(self) -> Iterator[Variable]:
+        """Yield the variables that hold an object, with the values that they had."""
+        for name, kind, x, own in self._found:
+            values = [(key, value) for key, held in own.items() for value in (held if key is ELEMENTS else [held])]
+            yield from (Variable(_path(name, x, key), kind, x, key, value, value) for key, value in values if id(value) in self._paths)
+
+    def identifiers(self, variable: Variable) -> frozenset[str]:
+        """Return the names under which Source may know a variable. Several variables may hold the same container."""
+        is_item = variable.key is ELEMENTS or isinstance(variable.owner, dict)
+        return frozenset(map(_identifier, [variable.name, *(self._paths.get(id(variable.owner), ()) if is_item else ())]))
+
     def of_kind(self, kind: str) -> dict[str, Any]:
         return {name: x for name, own, x, _ in self._found if own == kind}
 
@@ -105,10 +122,17 @@ class Snapshot:
         found = []
         for name, kind, x, old in self._found:
             new = contents(x)
+            if len(old) == len(new) and all(map(operator.is_, old.values(), new.values(), strict=True)) and list(old) == list(new):
+                continue  # this is much faster for a large dict
             for key in old | new:
                 if not same(before := old.get(key, ABSENT), after := new.get(key, ABSENT)):
                     found.append(Variable(_path(name, x, key), kind, x, key, before, after))
         return found
+
+
+def _identifier(path: str) -> str:
+    _, dot, last = re.sub(r"\[.*?\]", "", path).rpartition(".")
+    return dot + last
 
 
 def contents(x: Any) -> dict[Any, Any]:
@@ -161,11 +185,16 @@ def _visible(kind: type) -> frozenset[str] | None:
         return frozenset()
     if any(base.__name__ == "TrainingArguments" for base in kind.__mro__):
         return frozenset({"max_grad_norm"})  # the only one that changes a step once the training has begun
-    if not any(is_installed(base) and not vars(base).keys().isdisjoint(_SERVICE) for base in kind.__mro__):
+    if not is_service(kind):
         return None
 
     methods = [x for base in kind.__mro__ if not is_installed(base) for x in vars(base).values() if inspect.isfunction(x)]
     return frozenset({"optimizer", "lr_scheduler", "args", *(name for x in methods for name in x.__code__.co_names)} - {"state", "control"})
+
+
+def is_service(kind: type) -> bool:
+    """Report whether a class derives from a library's file, queue, logger or the like."""
+    return any(is_installed(base) and not vars(base).keys().isdisjoint(_SERVICE) for base in kind.__mro__)
 
 
 def is_installed(kind: type | FunctionType | MethodType) -> bool:

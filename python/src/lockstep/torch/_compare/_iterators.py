@@ -68,12 +68,12 @@ def _intercepted(handle: _Handle, objects: Sequence[Any]) -> Iterator[None]:
             return handle(iterator, partial(original, iterator, *default))
         return original(iterator, *default)
 
-    pairs = [(x, _StandIn(x.__self__, handle).__next__ if type(x) is MethodWrapperType else _StandIn(x, handle)) for x in objects if _is_opaque(x)]
+    pairs = [(x, _StandIn(x.__self__, handle).__next__ if type(x) is MethodWrapperType else _StandIn(x, handle)) for x in objects if is_opaque(x)]
     with replaced(builtins, "next", intercept), substituted(objects, pairs):
         yield
 
 
-def _is_opaque(x: Any) -> bool:
+def is_opaque(x: Any) -> bool:
     """Report whether an object is an iterator of Python or of a library, or its method __next__. A file does not count."""
     kind = type(x.__self__ if type(x) is MethodWrapperType and x.__name__ == "__next__" else x)
     return issubclass(kind, Iterator) and not issubclass(kind, io.IOBase) and is_installed(kind)
@@ -97,7 +97,7 @@ def held(snapshot: Snapshot) -> Iterator[Variable]:
     """Yield the variables that hold an iterator whose state no variable shows."""
     for owner in snapshot.objects.values():
         for key, value in contents(owner).items() if not issubclass(type(owner), Tensor | np.ndarray) else ():
-            if _is_opaque(value):
+            if is_opaque(value):
                 yield Variable(str(key), "step", owner, key, ABSENT, value)
 
 

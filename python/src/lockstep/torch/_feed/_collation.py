@@ -11,9 +11,9 @@ import torch
 from torch import Tensor
 from torch.utils.data import DataLoader, IterableDataset, default_collate, get_worker_info
 
-from lockstep.torch._feed._counting import Counters, advanced_iterators, may_seek
 from lockstep.torch._feed._layout import Place, batch_axes, checksums, fields, same
-from lockstep.torch._feed._seeds import own_snapshot, snapshot, variables_of
+from lockstep.torch._feed._memory import Memory, advanced_iterators, may_seek
+from lockstep.torch._feed._seeds import own_snapshot, snapshot, variables_of, without_trace
 
 _PROBE = 32  # records
 
@@ -48,17 +48,16 @@ def examine(loader: DataLoader[Any]) -> Collation:
     if loader.batch_sampler is None or (stream and loader.collate_fn is default_collate):
         return Collation()
 
-    restore = snapshot(loader)
-    try:
-        if stream:
-            dataset = copy.deepcopy(dataset)  # reading may use it up
-        sampler = None if stream else _spread(dataset)
-        probe = partial(_probe, loader.collate_fn, None if loader.num_workers else dataset)
-        return next(iter(DataLoader(dataset, _PROBE, sampler=sampler, collate_fn=probe, **worker_options(loader))))
-    except Exception:  # noqa: BLE001 - the user's code need not accept these batches; its real mistakes show when the loader runs
-        return Collation()
-    finally:
-        restore()
+    def read() -> Collation:
+        try:
+            own = copy.deepcopy(dataset) if stream else dataset  # reading may use a stream up
+            sampler = None if stream else _spread(own)
+            probe = partial(_probe, loader.collate_fn, None if loader.num_workers else own)
+            return next(iter(DataLoader(own, _PROBE, sampler=sampler, collate_fn=probe, **worker_options(loader))))
+        except Exception:  # noqa: BLE001 - the user's code need not accept these batches; its real mistakes show when the loader runs
+            return Collation()
+
+    return without_trace(loader, read)
 
 
 def follows_generators(loader: DataLoader[Any]) -> bool:
@@ -72,9 +71,9 @@ def follows_generators(loader: DataLoader[Any]) -> bool:
             restore()
 
     restore_own = own_snapshot([loader])  # only after both reads, because a generator of the dataset must make them differ
-    counters = Counters(variables_of([loader]))
     try:
-        return read() == read() and not counters.have_moved()
+        first, memory = read(), Memory(variables_of([loader]))
+        return first == read() and not memory.has_changed()
     except Exception:  # noqa: BLE001 - as in examine
         return False
     finally:
@@ -93,14 +92,19 @@ def _probe(collate: Callable[[list[Any]], Any], dataset: Any, records: list[Any]
     def read() -> list[Any]:
         return records if isinstance(dataset, IterableDataset) else list(_fetch(dataset, _spread(dataset)))
 
+    def collate_copies(some: list[Any]) -> Any:
+        return collate([_own(record) for record in some])
+
+    collate_copies(records)  # this fills the caches of the collate_fn, so that only a counter changes from now on
     variables = variables_of([dataset, collate])
-    counters = Counters(variables)
+    memory = Memory(variables)
     with advanced_iterators(variables) as lines:
-        found = _examine(lambda some: collate([_own(record) for record in some]), list(records), read)
+        found = _examine(collate_copies, list(records), read)
+        collate_copies(records)
 
     if lines and not (found.repeats and may_seek(variables)):
         found.iterator = lines[0]
-    found.repeats &= not found.iterator and not counters.have_moved()
+    found.repeats &= not found.iterator and not memory.has_changed()
     return found
 
 

@@ -15,6 +15,7 @@ from lockstep.torch._feed._arrays import stored
 from lockstep.torch._feed._fingerprint import changed_data
 from lockstep.torch._feed._fitting import Misfit
 from lockstep.torch._feed._preview import Preview
+from lockstep.torch._feed._seeds import parts_of
 from lockstep.torch._feed._stream import Pieces
 
 _LONG_REPLAY = 100  # steps
@@ -32,6 +33,9 @@ class Feeder:
     def __init__(self, preview: Preview, arrays: Callable[[list[list[Any]]], dict[str, Any]], *, supervised: bool, by_passes: bool) -> None:
         self._preview, self._stream = preview, preview.stream
         self._arrays, self._by_passes = arrays, by_passes
+        # The end of a pass also undoes the call of set_epoch, and must do so after a callback that makes such a call too.
+        sets_epochs = any(hasattr(part, "set_epoch") for part in parts_of(self._stream.source.loader))
+        self._completes_passes = by_passes and preview.is_stateful and not sets_epochs
         self._first_state = self._stream.state
         self._per_epoch = preview.steps_per_epoch()
         self._next, self._credit = 0, 0
@@ -125,7 +129,6 @@ class Feeder:
             self._stream.abandon(start[2])
         else:
             self._stream.abandon(self._first_state, steps)
-        self._stream.counters.rewind(position)
 
     def short_records(self, step: int) -> int | None:
         """Return the records of a step, which counts from 1, if it is known to be short. The job must not join steps."""
@@ -177,11 +180,14 @@ class Feeder:
             return None
 
         doubts = self._by_passes and self._preview.doubts_pass(self._next + 1)
-        if hold or doubts:  # a generator may fill the same tensors again
+        completes_pass = self._completes_passes and not (self._next + 1) % self._per_epoch
+        if hold or doubts or completes_pass:  # a generator may fill the same tensors again
             pieces = [[x.clone() for x in piece] for piece in pieces]
         self._held.append(pieces)
 
         try:
+            if completes_pass:  # as in a loop, the code after a generator's last yield runs before the callback
+                self._stream.ends_pass()
             if doubts and self._stream.ends_pass() != (self._next + 1 == self._per_epoch):
                 raise Misfit(f"data: an epoch of the loader does not have the expected {self._per_epoch} steps")
             return self._arrays([list(map(stored, piece)) for piece in pieces])

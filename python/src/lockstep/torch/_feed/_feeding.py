@@ -26,6 +26,7 @@ class Feeding:
 
     cluster: Client | str | None
     exits: ExitStack
+    has_callbacks: bool = False
     continues_draws: Callable[[], bool] = bool
 
     def obstacle(self, training: Training, source: Source) -> str | None:

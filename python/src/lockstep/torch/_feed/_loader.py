@@ -7,7 +7,7 @@ Records count as fixed if reading all of them moves no generator, and a second r
 even a rare transform. The second finds what draws from elsewhere, such as a generator that is created for each record.
 
 Further test reads let most random loaders show that early. If the loader has num_workers, all tests happen only in its worker
-processes. Otherwise the generators and the counters of the dataset are set back afterwards. An iterator cannot be set back, so a
+processes. Otherwise the generators and the memory of the dataset are set back afterwards. An iterator cannot be set back, so a
 dataset whose records depend on one is refused.
 """
 
@@ -29,9 +29,9 @@ from torch.utils.data import DataLoader, Dataset, DistributedSampler, IterableDa
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._feed._collation import Collation, examine, worker_options
-from lockstep.torch._feed._counting import Counters, advanced_iterators, iterator_refusal, may_seek
 from lockstep.torch._feed._layout import checksums, fields
-from lockstep.torch._feed._seeds import state_reader, variables_of
+from lockstep.torch._feed._memory import Memory, advanced_iterators, iterator_refusal, may_seek
+from lockstep.torch._feed._seeds import parts_of, state_reader, variables_of
 
 type Data = Dataset[Any] | Iterable[Any]
 
@@ -41,7 +41,6 @@ _MISSED = 1e-6  # the accepted probability that Source.covering_passes lack a ce
 _AGAIN = 64  # batches of a DataLoader that are read twice, to notice a generator or a counter of its own
 _RESTARTED = 4  # batches that new workers read again, to notice what depends on their seeds
 _CHUNK_BYTES = 1 << 26
-_NESTING = 8  # wrappers around a dataset or a sampler that are searched
 
 
 class Varies(Exception):
@@ -105,8 +104,7 @@ def of_batches(data: Any, what: str, *, several: bool) -> Source:
         used = permuted(indices) if shuffled else indices[: len(batcher) * batcher.batch_size]
         source.once, source.indices = lambda: _once(loader, used, batcher.batch_size), used
         if not (loader.collate_fn is default_collate and _is_stored(loader.dataset)):
-            # New workers may repeat the random numbers of the first ones, so they get other seeds and another order.
-            source.again = lambda: _watched(loader, reversed(_split(used, batcher.batch_size)), seed=1)
+            source.again = lambda: _again(loader, _split(used, batcher.batch_size))
     return source
 
 
@@ -130,16 +128,6 @@ def permuted(indices: Sequence[int]) -> Any:
     order = np.arange(indices.start, indices.stop, indices.step) if isinstance(indices, range) else np.array(indices)
     np.random.RandomState(0).shuffle(order)
     return order
-
-
-def parts_of(loader: Any) -> list[Any]:
-    """Return a loader with the objects that decide its batches, also those of a DataLoader that it wraps."""
-    parts = [loader, *(x for x in getattr(loader, "__dict__", {}).values() if isinstance(x, DataLoader))]
-    for _ in range(_NESTING):
-        parts += [getattr(x, name, None) for x in parts for name in ("batch_sampler", "sampler", "dataset", "collate_fn")]
-        parts += [one for x in parts if isinstance(x, torch_data.ConcatDataset) for one in x.datasets]
-        parts = list({id(x): x for x in parts if x is not None}.values())
-    return parts
 
 
 def _unwrapped(loader: Any, what: str) -> Any:
@@ -260,13 +248,29 @@ def _once(loader: DataLoader[Any], indices: Sequence[int], size: int) -> Iterato
             yield batch
 
 
+def _again(loader: DataLoader[Any], batches: list[Sequence[int]]) -> Iterator[Any]:
+    """New workers may repeat the random numbers of the first ones, so they get other seeds and another order."""
+    read = _watched(loader, [batches[0], *reversed(batches)], seed=1)
+    next(read)  # a cache of the latest records now has the contents that it will have at the end
+    yield from _without_counter(read, loader)
+
+
+def _without_counter(batches: Iterable[Any], data: Any) -> Iterator[Any]:
+    """Yield the batches of a second reading, and raise Varies if that changes the memory of the data."""
+    memory = Memory(variables_of([data]))
+    yield from batches
+    if memory.has_changed():
+        raise Varies
+
+
 def of_records(dataset: Any, what: str, *, watched: bool) -> Source:
     """Return the source of a Dataset. If watched, reading it raises Varies when its records turn out to be random."""
     if isinstance(dataset, Tensor | np.ndarray | str | Path) or not isinstance(dataset, IterableDataset | Sized):
         raise TypeError(f"{what}: expected a DataLoader, or a Dataset such as TensorDataset(x, y), got {type(dataset).__name__}")
     records = None if isinstance(dataset, IterableDataset) else len(dataset)
     read = partial(_chunks, dataset, what, watched)
-    return Source(once=read, again=None if _is_stored(dataset) else read, shuffled=True, records=records)
+    again = None if _is_stored(dataset) else lambda: _without_counter(read(), dataset)
+    return Source(once=read, again=again, shuffled=True, records=records)
 
 
 def _chunks(dataset: Any, what: str, watched: bool) -> Iterator[Any]:
@@ -275,13 +279,12 @@ def _chunks(dataset: Any, what: str, watched: bool) -> Iterator[Any]:
         yield from (dataset[start : start + size] for start in range(0, len(dataset), size))
         return
     stream, size = isinstance(dataset, IterableDataset), _FIRST
-    read_state, counters = state_reader(parts_of(dataset)), Counters(variables_of(parts_of(dataset)))
+    read_state = state_reader(parts_of(dataset))
     before, start = read_state(), 0
     records = iter(dataset) if stream else (dataset[i] for i in range(len(dataset)))
     while True:
         chunk = list(islice(records, size))
-        checks_counters = not start or not chunk  # that is too slow for every chunk
-        if watched and (before != read_state() or (checks_counters and counters.have_moved())):
+        if watched and before != read_state():
             raise Varies
         if not chunk:
             return
@@ -290,13 +293,14 @@ def _chunks(dataset: Any, what: str, watched: bool) -> Iterator[Any]:
         if watched and not stream and start < _RECORDS_AGAIN:
             first = chunk[: _RECORDS_AGAIN - start]
             variables = variables_of([] if start else [dataset])
+            memory = Memory(variables)
             with advanced_iterators(variables) as lines:
                 again = [dataset[start + i] for i in range(len(first))]
 
             repeats = checksums(_collated(first, what)) == checksums(_collated(again, what))
             if lines and not (repeats and may_seek(variables)):
                 raise iterator_refusal(what, lines[0])
-            if not repeats:
+            if not repeats or memory.has_changed():
                 raise Varies
         yield batch
 

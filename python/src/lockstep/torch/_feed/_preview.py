@@ -3,6 +3,9 @@
 If a later step contradicts them, the training continues in another job, for which the preview reads ahead again.
 The limits count steps and bytes, never time or free space, because the job depends on them.
 
+Callbacks may use the loader or end the training at any of these steps. If reading them changes the loader's memory, the preview
+therefore sets that back and discards the steps. The feeder then reads each of them at the same point as the script's own loop.
+
 The first steps also become the job's sample in data.train, which is uploaded and encoded like any dataset. For photos, that
 sample makes a coordinator write about 200 MB.
 """
@@ -14,10 +17,14 @@ from collections.abc import Callable, Iterator
 from typing import IO, Any
 
 from torch import Tensor
+from torch.utils.data import DataLoader, IterableDataset
 
 from lockstep._errors import InvalidJob
+from lockstep.torch._capture._variables import Variable
 from lockstep.torch._feed._arrays import IGNORED, stored
 from lockstep.torch._feed._joining import Joining
+from lockstep.torch._feed._memory import Memory, is_of_set_epoch
+from lockstep.torch._feed._seeds import own_snapshot, variables_of
 from lockstep.torch._feed._stream import Start, Stream, records_of
 from lockstep.torch._training import Training
 
@@ -31,9 +38,12 @@ _MAX_BYTES = 8 << 30  # of a pass that must be counted
 class Preview:
     """The steps wait in a file until the job asks for them, so the loader runs only once."""
 
-    def __init__(self, stream: Stream, training: Training, file: IO[bytes]) -> None:
+    def __init__(self, stream: Stream, training: Training, file: IO[bytes], *, has_callbacks: bool) -> None:
         self.stream = stream
-        self._training, self._file = training, file
+        self._training, self._file, self._has_callbacks = training, file, has_callbacks
+        self.is_stateful = False  # the call has callbacks, and reading ahead has changed the memory of the loader
+        self.written: list[Variable] = []  # by that reading
+        self._discarded = 0  # steps
         self.job_start = 0  # the first step of the present job
         self._start = 0  # the first step in the file
         self._offsets: list[int] = []  # of the steps in the file
@@ -46,6 +56,10 @@ class Preview:
         self.joining = Joining()  # of the present job; all other attributes and methods count the loader's steps
         self._planned_steps = 0  # of the training, if a plan has changed them
 
+    def __bool__(self) -> bool:
+        """A preview is true even if it has discarded its steps."""
+        return True
+
     def __len__(self) -> int:
         """Return the step after the last that was read."""
         return self._start + len(self._offsets)
@@ -56,7 +70,17 @@ class Preview:
 
     def read(self) -> Iterator[tuple[list[Tensor], bool]]:
         """Yield the pieces of the steps, and whether each belongs to the sample: the first, and those that show something new."""
-        return self._read(self._enough)
+        loader = self.stream.source.loader
+        watched = [loader] if self._has_callbacks else []
+        restore, memory = own_snapshot(watched), Memory(variables_of(watched))
+        yield from self._read(self._enough)
+
+        self.is_stateful = memory.has_changed()
+        self.written = [x for x in memory.changes() if not is_of_set_epoch(x)]
+        is_stream = not isinstance(loader, DataLoader) or isinstance(loader.dataset, IterableDataset)
+        if self.is_stateful and not isinstance(loader, Iterator) and memory.can_restore(is_stream=is_stream):
+            self.stream.rewind(restore)
+            self._discarded, self._offsets = len(self), []
 
     def continue_at(self, step: int, *, far: bool, start: Start | None) -> Iterator[tuple[list[Tensor], bool]]:
         """Like read, for a job that begins at a step. Unless far, it reads only that one. start replaces the steps that were read."""
@@ -71,7 +95,10 @@ class Preview:
         self._start, self._offsets = step, []
         self._bytes = self._file.seek(0)
         self._file.truncate()
+        far = far and (not self._discarded or self.doubts_pass(step + 1))
+        memory = Memory(variables_of([self.stream.source.loader] if far and self._has_callbacks else []))
         yield from self._read(self._enough_to_continue if far else lambda: len(self) > step)
+        self.is_stateful |= memory.has_changed()
 
     def _read(self, enough: Callable[[], bool]) -> Iterator[tuple[list[Tensor], bool]]:
         while not enough() or (self.doubts_pass(len(self)) and self.stream.ends_pass()):
@@ -145,7 +172,7 @@ class Preview:
         if largest <= promised:
             return promised
         is_usual = 2 * self._sizes[largest] >= self._sizes.total()
-        return largest if is_usual or len(self) >= self.total_steps() else 2 * largest
+        return largest if is_usual or max(len(self), self._discarded) >= self.total_steps() else 2 * largest
 
     def _note(self, piece: list[Tensor]) -> bool:
         """Count the lengths of a piece, and report whether it shows something new."""

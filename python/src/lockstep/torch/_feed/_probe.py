@@ -10,8 +10,7 @@ from torch.utils.data import BatchSampler, DataLoader, IterableDataset, default_
 
 from lockstep.torch._feed._collation import worker_options
 from lockstep.torch._feed._layout import checksums
-from lockstep.torch._feed._loader import parts_of
-from lockstep.torch._feed._seeds import own_snapshot, seeded
+from lockstep.torch._feed._seeds import own_snapshot, parts_of, seeded
 
 _RECORDS = 32
 _BATCHES = 8  # of a list

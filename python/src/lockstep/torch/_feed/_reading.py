@@ -277,7 +277,7 @@ class Splits:
         stream = Stream(source, flatten, None if size == source.batch_size else size, continuous=bool(self._training.steps_per_epoch))
         feeding.exits.push(stream.close)
         file = feeding.exits.enter_context(tempfile.TemporaryFile(dir=self._folder))  # noqa: SIM115
-        self.preview, self.is_fed = Preview(stream, self._training, file), True
+        self.preview, self.is_fed = Preview(stream, self._training, file, has_callbacks=feeding.has_callbacks), True
         self._sample(self.preview, self.preview.read())
         self._check_epoch(self.preview.pass_steps())
 

@@ -12,14 +12,16 @@ from typing import Any
 import numpy as np
 import torch
 from torch import Tensor, nn
+from torch.utils.data import ConcatDataset, DataLoader
 
 from lockstep.torch._capture._variables import GENERATORS, Snapshot
-from lockstep.torch._feed._counting import Counters
+from lockstep.torch._feed._memory import Memory, check_cache
 from lockstep.torch._private import reseed_quietly
 
 State = list[Any]  # of Generators. It survives JSON, with lists for its arrays
 
 _MAX_MANUAL_SEED = 1 << 40  # a process that sets no seed gets one of 64 random bits
+_NESTING = 8  # wrappers around a dataset or a sampler that are searched
 _SEEDED = "_lockstep_seeded"  # an attribute of modules, which their copies keep
 
 
@@ -66,10 +68,13 @@ def state_reader(owners: Iterable[object]) -> Callable[[], bytes]:
     return lambda: global_state() + pickle.dumps([x.get_state().numpy() if isinstance(x, torch.Generator) else x for x in found])
 
 
-def own_snapshot(owners: Iterable[object]) -> Callable[[], None]:
-    """Return a function that takes all generators and counters that some objects lead to back to their present state."""
+def own_snapshot(owners: Iterable[object]) -> Callable[[], bool]:
+    """Return a function that takes the generators and the memory that some objects lead to back to their present state.
+
+    The function returns False if the memory could not be set back.
+    """
     variables = variables_of(owners)
-    undo: list[Callable[[], object]] = [Counters(variables).restore]
+    memory, undo = Memory(variables), list[Callable[[], object]]()
     for x in _generators_in(variables):
         if isinstance(x, np.random.Generator):
             undo.append(partial(setattr, x.bit_generator, "state", x.bit_generator.state))
@@ -80,16 +85,28 @@ def own_snapshot(owners: Iterable[object]) -> Callable[[], None]:
         else:
             undo.append(partial(x.set_state, x.get_state()))
 
-    def restore() -> None:
+    def restore() -> bool:
+        is_restored = memory.restore()
         for action in undo:
             action()
+        return is_restored
 
     return restore
 
 
+def parts_of(loader: Any) -> list[Any]:
+    """Return a loader with the objects that decide its batches, also those of a DataLoader that it wraps."""
+    parts = [loader, *(x for x in getattr(loader, "__dict__", {}).values() if isinstance(x, DataLoader))]
+    for _ in range(_NESTING):
+        parts += [getattr(x, name, None) for x in parts for name in ("batch_sampler", "sampler", "dataset", "collate_fn")]
+        parts += [one for x in parts if isinstance(x, ConcatDataset) for one in x.datasets]
+        parts = list({id(x): x for x in parts if x is not None}.values())
+    return parts
+
+
 def variables_of(owners: Iterable[object]) -> Snapshot:
-    """Return a snapshot of some parts of a loader."""
-    return Snapshot({"data": {str(i): x for i, x in enumerate(owners)}})
+    """Return a snapshot of some loaders or datasets, and of their parts."""
+    return Snapshot({"data": {str(i): x for i, x in enumerate(part for owner in owners for part in parts_of(owner))}})
 
 
 def _generators_in(variables: Snapshot) -> list[Any]:
@@ -128,16 +145,29 @@ class Generators:
             reseed(zlib.crc32(torch.randint(1 << 62, (4,), generator=generator).numpy(), key))
 
 
-def snapshot(*loaders: object) -> Callable[[], None]:
-    """Return a function that takes the global generators, and those of some loaders and their datasets, back to their present state."""
+def snapshot(*loaders: object) -> Callable[[], bool]:
+    """Like own_snapshot for some loaders, but the function also sets the global generators back."""
     generators = Generators([*loaders, *(getattr(loader, "sampler", None) for loader in loaders)])
     state, restore_own = generators.get(), own_snapshot(loaders)
 
-    def restore() -> None:
-        restore_own()
+    def restore() -> bool:
+        is_restored = restore_own()
         generators.set(state)
+        return is_restored
 
     return restore
+
+
+def without_trace[T](loader: object, read: Callable[[], T]) -> T:
+    """Return the result of a test read of a loader, and undo its effects. Raise InvalidJob if it would change later batches."""
+    restore = snapshot(loader)
+    try:
+        result = read()
+        if not restore():
+            check_cache(Memory(variables_of([loader])), read)
+        return result
+    finally:
+        restore()
 
 
 @contextmanager

@@ -11,10 +11,9 @@ from torch.utils.data import DataLoader
 
 from lockstep._errors import Error, InvalidJob
 from lockstep.torch._feed._bookmarks import Bookmarks
-from lockstep.torch._feed._counting import CounterLog
 from lockstep.torch._feed._fingerprint import Fingerprint
-from lockstep.torch._feed._loader import Source, parts_of
-from lockstep.torch._feed._seeds import Generators, State, branch_off, variables_of
+from lockstep.torch._feed._loader import Source
+from lockstep.torch._feed._seeds import Generators, State, branch_off, parts_of
 from lockstep.torch._private import swap_persistent_workers
 from lockstep.torch._remedies import remedy
 
@@ -43,7 +42,6 @@ class Stream:
         self._generators = Generators(parts)
         self.bookmarks = Bookmarks(source.loader)
         self.state = self._generators.get()  # of the loader's generators, which the script gets back in close
-        self.counters = CounterLog(variables_of(parts))
         self._origin: Start = 0, 0, self.state
         self.fingerprint = Fingerprint(source.covering_passes)
         self._workers = {part: swap_persistent_workers(part, None) for part in parts if isinstance(part, DataLoader)}
@@ -59,7 +57,6 @@ class Stream:
         else:
             with self._turn():
                 step = next(self._steps)
-            self.counters.note(self.position + bool(step), searches=not step or not self.position)
             if step:
                 self.fingerprint.note(self.position, step)
                 if records_of(step) < self._full_size:
@@ -77,6 +74,17 @@ class Stream:
         step = self.next()
         self.unread(step)
         return not step
+
+    def is_past(self, step: int) -> bool:
+        """Report whether the loader has already produced a step, counted from 0."""
+        return self.position + sum(map(bool, self._unread)) > step
+
+    def rewind(self, restore: Callable[[], object]) -> None:
+        """Return to the first step, with new persistent workers. restore sets back the loader's own state."""
+        self.restart(self._origin)
+        self._workers = dict.fromkeys(self._workers)
+        with self._turn():
+            restore()
 
     def skip_to(self, step: int) -> None:
         self.approach(step)
@@ -112,7 +120,6 @@ class Stream:
         self._unread.clear()
         self._starts.clear()
         self.position, number, self.state = start
-        self.counters.rewind(self.position)
         self._steps = self._read(number)
 
     def start_of(self, step: int) -> Start | None:

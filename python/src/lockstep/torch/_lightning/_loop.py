@@ -24,7 +24,8 @@ from lockstep.torch._capture._modes import modes_of
 from lockstep.torch._capture._variables import LIGHTNING
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._epochs import Callbacks, Epoch
-from lockstep.torch._feed._seeds import snapshot
+from lockstep.torch._feed._memory import Memory
+from lockstep.torch._feed._seeds import variables_of, without_trace
 from lockstep.torch._lightning import _review
 from lockstep.torch._lightning._replay import Replay
 from lockstep.torch._lightning._review import UNACCUMULATED
@@ -60,7 +61,7 @@ def train(trainer: Any, arguments: list[Any], fit: Callable[..., Model], options
     if options.get("progress") is None and trainer.progress_bar_callback is None:  # as with enable_progress_bar=False
         options["progress"] = False
     loop = _Loop(trainer, fit, options)
-    with replaced(trainer, "_run_stage", loop.run_stage), for_trainer(lightning=True):
+    with replaced(trainer, "_run_stage", loop.run_stage), replaced(trainer.fit_loop, "setup_data", loop.set_up_data), for_trainer(lightning=True):
         trainer.fit(*arguments, **named)
     if loop.model is None:
         warn("the Trainer has no step left to train, so no job has run; raise max_epochs or max_steps to train further")
@@ -71,9 +72,23 @@ class _Loop:
     def __init__(self, trainer: Any, fit: Callable[..., Model], options: Mapping[str, Any]) -> None:
         self._trainer, self._fit, self._options = trainer, fit, options
         self.model: Model | None = None
+        self._has_overread = False  # as in the Epoch of the last wait
 
     def __getstate__(self) -> None:
         """Leave this object empty in a pickle. If a loader holds a data module, its workers get the trainer, which holds our methods."""
+
+    def set_up_data(self) -> None:
+        """Replace FitLoop.setup_data. It begins a pass over the loaders, which fit discards, so their memory must be set back."""
+        epochs, self._memory = self._trainer.fit_loop, Memory(variables_of([]))
+        with replaced(epochs, "_load_combined_loader_states", self._load_loader_states):
+            type(epochs).setup_data(epochs)
+        self._memory.restore()
+
+    def _load_loader_states(self) -> None:
+        """Replace Lightning's last call before it begins that pass."""
+        epochs = self._trainer.fit_loop
+        type(epochs)._load_combined_loader_states(epochs)
+        self._memory = Memory(variables_of(epochs._combined_loader.flattened))
 
     def run_stage(self) -> None:
         """Replace Trainer._run_stage. A callback such as LearningRateFinder runs Lightning's own loop before this one."""
@@ -100,11 +115,9 @@ class _Loop:
         trainer = self._trainer
         self._loader, sizes = _loader_of(trainer)
 
-        restore = snapshot(self._loader)
         trainer.fit_loop._data_fetcher.teardown()  # Lightning has begun to read the loader, which may have started processes
         trainer.fit_loop._data_fetcher = None
-        samples = [copy.deepcopy(batch) for batch in islice(self._loader, _SAMPLES)]
-        restore()
+        samples = without_trace(self._loader, lambda: [copy.deepcopy(batch) for batch in islice(self._loader, _SAMPLES)])
         if not samples:
             raise InvalidJob("the training loader has no batches; check the dataset, and the loader's drop_last")
 
@@ -127,8 +140,10 @@ class _Loop:
         """Prepare a further call of fit, after a hook has changed some of the trainer's settings."""
         trainer, epochs = self._trainer, self._trainer.fit_loop
         message = f"a hook has changed the Trainer's {' and '.join(changed)} after step {trainer.global_step}"
-        if "train_dataloader" in changed or epochs.epoch_loop.batch_progress.current.ready:
+        if "train_dataloader" in changed or epochs.epoch_loop.batch_progress.current.ready or self._has_overread:
             advice = in_stages() if "train_dataloader" in changed else "make the change in on_train_epoch_start or on_train_epoch_end"
+            if self._has_overread:
+                advice = f"fit has prefetched later batches, and cannot set the state of the dataset back, so {in_stages()}"
             raise InvalidJob(f"{message}, but the training cannot continue with that change; {advice}. The module has the weights of that step")
 
         _review.check_hooks(trainer)
@@ -224,7 +239,7 @@ class _Loop:
                 replay.skip(first + number * (self._per_epoch or epoch.step // epoch.number), ends_pass=not self._per_epoch)
             replay.skip(max([first, *((step - 1) // n * n for n in self._every)]), ends_pass=False)
 
-        number = trainer.current_epoch
+        number, self._has_overread = trainer.current_epoch, epoch._has_overread
         self._step.confirm_loss_names(self._sample)
         with self._sampled.watching():
             replay.reach(step, ends_pass=ends_pass, rates=lambda step: epoch._rates(step - first))

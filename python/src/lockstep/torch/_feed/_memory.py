@@ -1,0 +1,229 @@
+"""Finds what a dataset, a transform or a collate_fn remembers from one record to the next, and sets it back.
+
+The memory of a loader consists of the positions of its open files, and of the variables that reading changes and that reach the
+batches according to the script's source. A variable that is only logged is not part of it. The reads that fit makes for its own
+purposes must leave no trace in the memory.
+
+A cache stays the same when the same records are read a second time. A counter, such as `self.calls += 1` or `self.seen.append(i)`,
+changes again. Records that depend on a counter may change in any epoch, however alike they are in the first ones.
+"""
+
+import inspect
+import io
+from collections import Counter, deque
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from functools import lru_cache
+from types import CodeType
+from typing import Any
+
+import numpy as np
+from torch import Tensor
+from torch.utils.data import DataLoader
+
+from lockstep._errors import InvalidJob
+from lockstep.torch._capture._flow import Source
+from lockstep.torch._capture._lines import is_own, quote
+from lockstep.torch._capture._variables import ABSENT, Elements, Snapshot, Variable, is_installed, is_service, same
+from lockstep.torch._compare import _iterators
+
+_READING = ("__getitem__", "__getitems__", "__iter__", "__next__", "__len__")  # methods that a loader calls
+
+
+class Memory:
+    """The memory of a loader at the time of a snapshot of its parts."""
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        self._codes, self._running = _own_code(snapshot), _running(snapshot)
+        self._snapshot = snapshot if self._codes else Snapshot({})
+        self._positions = [(file, _position(file)) for file in _files(self._snapshot)]
+
+    def has_changed(self) -> bool:
+        return any(_can_rewind(file, start) for file, start in self._moved_files()) or bool(self.changes())
+
+    def changes(self) -> list[Variable]:
+        """Return the variables of the memory that have changed. The new keys of a dict are represented by one of them."""
+        changes = self._snapshot.changes()
+
+        # A full cache may replace some keys of its dict with others, so only the number of keys counts.
+        growth = Counter[int]()
+        for x in changes:
+            growth[id(x.owner)] += (x.old is ABSENT) - (x.new is ABSENT)
+
+        def counts(x: Variable) -> bool:
+            is_key = isinstance(x.owner, dict) and (x.old is ABSENT or x.new is ABSENT)
+            return growth[id(x.owner)] != 0 if is_key else _differs(x.old, x.new)
+
+        distinct = {(id(x.owner), ABSENT if x.old is ABSENT and isinstance(x.owner, dict) else x.key): x for x in changes if counts(x)}
+        return [x for x in distinct.values() if self._reach_batches([x])]
+
+    def can_restore(self, *, is_stream: bool = False) -> bool:
+        """Report whether restore would be complete. A stream may also take its records from a queue or a connection."""
+        if not all(_can_rewind(file, start) for file, start in self._moved_files()):
+            return False
+
+        # A snapshot has only a sample of a large array, and a file that was replaced has probably been closed.
+        lost = [x for x in self._snapshot.changes() if (type(x.old) is Elements and not x.old.is_whole) or hasattr(type(x.old), "close")]
+        opaque = [x for x in self._snapshot.variables() if _iterators.is_opaque(x.new) or (is_stream and _is_connection(x.new))]
+        return not self._reach_batches([*lost, *opaque])
+
+    def restore(self) -> bool:
+        """Set the memory back, together with what has changed beside it. If that is not possible, change nothing and return False."""
+        if not self.has_changed():
+            return True
+        if not self.can_restore():
+            return False
+
+        for file, start in self._moved_files():
+            file.seek(start)
+        for variable in self._snapshot.changes():
+            # A collate_fn that is a method of the module leads to its weights, and a loader keeps its persistent workers.
+            if not isinstance(variable.owner, Tensor | DataLoader) or self._reach_batches([variable]):
+                variable.undo()
+        return True
+
+    def _moved_files(self) -> list[tuple[Any, int | None]]:
+        """Return the files that may have moved, with their earlier positions."""
+        return [(file, start) for file, start in self._positions if start is None or start != _position(file)]
+
+    def _reach_batches(self, variables: Iterable[Variable]) -> bool:
+        names = frozenset(name for x in variables for name in self._snapshot.identifiers(x))
+        return bool(names) and _names_reach_batches(names, self._codes, self._running)
+
+
+def check_cache(memory: Memory, read: Callable[[], object]) -> None:
+    """Refuse a loader whose memory cannot be set back after a test read, unless repeating that read shows it to be a cache."""
+    read()
+    if memory.has_changed():
+        raise InvalidJob(
+            "data: the batches depend on a counter of the dataset or its collate_fn. fit reads some records as a test, and cannot "
+            "set that counter back, because the dataset also holds an iterator, a file that it writes or that has no tell(), or a "
+            "large array that it changes. Open such files in __getitem__, or move the counter into the __iter__ method of an "
+            "IterableDataset as a local variable"
+        )
+
+
+def _differs(old: Any, new: Any) -> bool:
+    """Compare plain data by value. Any other object, and a large array in place of None, is taken for something that was loaded."""
+    if isinstance(new, Tensor | np.ndarray):
+        return _differs(Elements.of(old), Elements.of(new)) if type(old) is type(new) else Elements.of(new).is_whole
+    if isinstance(new, Elements):
+        return not same(old._replace(writes=new.writes), new)
+    if isinstance(new, list | tuple | deque | set | dict):
+        if type(old) is not type(new) or len(old) != len(new):
+            return True
+        return any(a is not b and _differs(a, b) for a, b in zip(old, new, strict=True))
+    return isinstance(new, int | float | str | np.generic) and not same(old, new)
+
+
+def _is_connection(x: Any) -> bool:
+    return is_service(type(x)) and not isinstance(x, Tensor | np.ndarray) and not hasattr(type(x), "seek")
+
+
+def _can_rewind(file: Any, start: int | None) -> bool:
+    """A file that was written may be a cache, which must stay."""
+    return start is not None and not getattr(file, "closed", False) and not getattr(file, "writable", bool)()
+
+
+def _files(snapshot: Snapshot) -> list[Any]:
+    """Return the open files of a snapshot. A text file that is only written is a log, and does not count."""
+    files = [x for x in snapshot.objects.values() if hasattr(type(x), "seek") and not getattr(x, "closed", False)]
+    return [x for x in files if not isinstance(x, io.TextIOBase) or x.readable()]
+
+
+def _position(file: Any) -> int | None:
+    try:
+        return file.tell()
+    except (AttributeError, OSError, ValueError):
+        return None
+
+
+def _own_code(snapshot: Snapshot) -> frozenset[CodeType]:
+    return frozenset(x.__code__ for x in snapshot.objects.values() if inspect.isfunction(x) and is_own(x.__code__))
+
+
+def _running(snapshot: Snapshot) -> frozenset[CodeType]:
+    """Return the script's functions that produce batches. Other methods, such as setters and getters, count only if those call them."""
+    methods = {*_READING, *(x.__name__ for x in snapshot.objects.values() if inspect.ismethod(x))}
+
+    # A library calls the methods that the script overrides, such as transform of torchvision.
+    bases = {base for x in snapshot.objects.values() if inspect.isclass(x) for base in x.__mro__ if is_installed(base)}
+    methods.update(name for base in bases for name in vars(base) if name[:2] != "__")
+    return frozenset(code for code in _own_code(snapshot) if code.co_varnames[:1] != ("self",) or code.co_name in methods)
+
+
+def _source(codes: frozenset[CodeType], running: frozenset[CodeType]) -> Source:
+    return Source({code.co_filename for code in codes}, None, (), running)
+
+
+@lru_cache(maxsize=256)
+def _names_reach_batches(names: frozenset[str], codes: frozenset[CodeType], running: frozenset[CodeType]) -> bool:
+    is_default = not names.isdisjoint({"__defaults__", "__kwdefaults__"})  # the source knows it by the name of its parameter
+    return is_default or _source(codes, running).names_reach_loss(set(names), trusts_calls=True)
+
+
+@contextmanager
+def advanced_iterators(snapshot: Snapshot) -> Iterator[list[str]]:
+    """Surround a second reading of some records, by which a cache is full. Collect the lines where they depend on an iterator."""
+    lines, held = list[str](), {id(getattr(x.new, "__self__", x.new)) for x in _iterators.held(snapshot)}
+    if not held:
+        yield lines
+        return
+
+    with _iterators.watching(list(snapshot.objects.values())) as uses:
+        yield lines
+
+    source = _source(_own_code(snapshot), _running(snapshot))
+    stacks = dict.fromkeys(use.calls[:1] for use in uses if id(use.iterator) in held and use.calls)
+    lines += [quote(calls[0]) for calls in stacks if source.value_reaches_loss(calls, trusts_calls=True)]
+
+
+def may_seek(snapshot: Snapshot) -> bool:
+    """Report whether the data have an open file. An iterator such as csv.reader has no state if the dataset seeks before each record."""
+    return bool(_files(snapshot))
+
+
+def iterator_refusal(what: str, line: str) -> InvalidJob:
+    return InvalidJob(
+        f"{what}: the dataset or its collate_fn advances an iterator, and the batches depend on it. fit reads some records as a test, "
+        "and cannot set an iterator back, so the training would get other batches than your own loop. Use an integer attribute as "
+        f"the counter, or create the iterator in the __iter__ method of an IterableDataset{line}"
+    )
+
+
+def is_of_set_epoch(variable: Variable) -> bool:
+    """Report whether a variable is one that its owner's set_epoch stores, which fit calls itself."""
+    code = getattr(getattr(variable.owner, "set_epoch", None), "__code__", None)
+    return code is not None and variable.key in code.co_names
+
+
+def first_setting(changed: Iterable[Variable], snapshot: Snapshot) -> Variable | None:
+    """Return one of some changed variables that decides the batches of a loader. The snapshot is the loader's.
+
+    A variable does not count if it is only logged, or if it belongs to set_epoch, which fit calls itself.
+    """
+    codes = _own_code(snapshot)
+    source = _source(codes, _running(snapshot))
+
+    # A variable outside the snapshot, such as an attribute of the module, counts only if the loader's own code names it.
+    owners, names = set(map(id, snapshot.objects.values())), {name for code in codes for name in code.co_names}
+    changed = [x for x in changed if id(x.owner) in owners or x.identifier().lstrip(".") in names]
+
+    # A dict may be a shared configuration, of which the loader reads only some keys.
+    dicts = {id(x.owner): x for x in changed if isinstance(x.owner, dict)}
+    keys = {owner: source.constant_keys(snapshot.identifiers(x)) for owner, x in dicts.items()}
+    candidates = {x.identifier(): x for x in changed if not keys.get(id(x.owner)) or x.key in keys[id(x.owner)]}
+    return next((x for x in candidates.values() if _is_setting(x, snapshot)), None)
+
+
+def _is_setting(variable: Variable, snapshot: Snapshot) -> bool:
+    name = variable.identifier().lstrip(".")
+    holders = [x for x in snapshot.objects.values() if name in getattr(x, "__dict__", ())]
+    methods = [(base, x) for holder in holders for base in type(holder).__mro__ for x in vars(base).values() if inspect.isfunction(x)]
+    users = [(base, x.__name__) for base, x in methods if name in x.__code__.co_names]
+    if any(method == "set_epoch" for _, method in users):
+        return False
+
+    # The dicts and the private attributes of a library are taken for its caches.
+    in_library = variable.is_public() and not isinstance(variable.owner, dict) and any(is_installed(base) for base, _ in users)
+    return in_library or _names_reach_batches(snapshot.identifiers(variable), _own_code(snapshot), _running(snapshot))
