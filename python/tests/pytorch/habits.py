@@ -319,6 +319,7 @@ data = Own()"""
 
 _COUNTS = "self.reads += 1", "factor = 1 + (self.reads > 70)"
 _TAPE = 'class Tape:\n    def seek(self, to): pass\n    def read(self): return 1\n'  # a file without tell
+_GAIN_AT_STEP_2 = _callback("on_step_end", "data.gain = 1 + (state.global_step >= 2)")
 _FURTHER_CALL = "if epoch == 1:\n    self.trainer.fit_loop.max_epochs += 1"  # Lightning's training then needs a further call of fit
 
 # Datasets with a state of their own, and hooks that use it. Each habit has scripts of its own.
@@ -354,6 +355,13 @@ STATEFUL = {
     ),
     "hook resets a stream's counter": habit(
         "data limit", "plain", data=_stream("self.passes = 0", "1 + self.passes", after="self.passes += 1"), epoch="data.passes *= 2"
+    ),
+    "stream counts after its last record": habit("data limit mean", data=_stream("self.passes = 0", "1 + self.passes", after="self.passes += 1")),
+    "callback changes the data within an epoch": unsupported(
+        "data callback", "trainer", data=_dataset("self.gain = 1", "factor = self.gain + random.random()"), callbacks=_GAIN_AT_STEP_2
+    ),
+    "callback changes a counting dataset within an epoch": unsupported(
+        "data callback", "trainer", data=_dataset("self.reads, self.gain = 0, 1", *_COUNTS, "factor *= self.gain"), callbacks=_GAIN_AT_STEP_2
     ),
     "stream counts its passes": habit(
         "data end limit mean", "plain", "lightning", data=_stream("self.passes = 0", "self.passes", "self.passes += 1", has_length=False)

@@ -244,6 +244,18 @@ class Monitor:
         if change.of_data:
             change.doubt = _EVALUATION
 
+    def refuse_data(self, change: Change, obstacle: str) -> None:
+        """Give a change an obstacle if it has affected the records. What reading itself writes may be a cache that an evaluation shares."""
+        preview = self._job.data.preview
+        written = {(id(x.owner), x.key) for x in preview.written} if preview else set()
+        numbers = [x for x in change.variables if x.kind == "data" and isinstance(x.new, int | float) and x.old is not ABSENT]
+        settings = [x for x in numbers if (id(x.owner), x.key) not in written] if change.of_loader else []
+        if settings and (setting := self._first_setting(settings)):
+            change.what.append(f"the training data ({setting.name})")
+        elif not change.of_data or "data" in change.replaced:
+            return
+        change.obstacle = change.obstacle or obstacle
+
     def _has_other_length(self) -> bool:
         """Report whether a fed loader has another number of batches than the epochs of the job."""
         source = (preview := self._job.data.preview) and preview.stream.source

@@ -249,6 +249,9 @@ class Epochs:
                 follower.commit()
             raise failure
 
+        if follower and "on_epoch" not in callbacks and position % self._job.data.whole_epoch():
+            self._monitor.refuse_data(change, "the Trainer's own loop has already read the next batch, so make the change in on_epoch_end")
+
         self.stopped = epoch._stopped
         place = f"after epoch {own.first_epoch + epoch.number}" if "on_epoch" in callbacks else f"after step {own.first_step + epoch.step}"
         self._check_schedulers(change, is_due="on_epoch" in callbacks or not own.on_epoch)

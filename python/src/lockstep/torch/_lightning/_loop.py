@@ -4,6 +4,7 @@ A further call is needed only after a checkpoint from within an epoch, for a tra
 the trainer's settings, such as its optimizer.
 """
 
+import ast
 import copy
 import math
 import sys
@@ -20,6 +21,8 @@ from lockstep._model import Model
 from lockstep._progress import say
 from lockstep._warnings import warn
 from lockstep.torch._accumulation import Accumulation
+from lockstep.torch._capture._flow import Source
+from lockstep.torch._capture._lines import is_own
 from lockstep.torch._capture._modes import modes_of
 from lockstep.torch._capture._variables import LIGHTNING
 from lockstep.torch._capture._wrappers import replaced
@@ -296,7 +299,18 @@ def _loader_of(trainer: Any) -> tuple[Any, tuple[int, int]]:
         records = len(loader.dataset if isinstance(loader.dataset, IterableDataset) else loader.sampler)
         last = max(1, min(size, records - size * (trainer.num_training_batches - 1)))
     is_whole = loader is combined.flattened[0] and trainer.num_training_batches == (length(loader) or math.inf)
+    is_whole &= not (length(loader) and _assigns_at_end(getattr(loader, "dataset", None)))
     return loader if is_whole else _Limited(combined, trainer.num_training_batches), (size, last)
+
+
+def _assigns_at_end(dataset: Any) -> bool:
+    """Report whether a stream sets an attribute after its last record. Lightning never gets there if the stream has a length."""
+    code = getattr(getattr(type(dataset), "__iter__", None), "__code__", None)
+    definition = Source((), None, ()).definition(code) if code and is_own(code) else None
+    nodes = list(ast.walk(definition)) if isinstance(definition, ast.FunctionDef) else []
+    yielding = [x for x in nodes if isinstance(x, ast.For | ast.While | ast.Expr) and any(isinstance(y, ast.Yield | ast.YieldFrom) for y in ast.walk(x))]
+    end = max((x.end_lineno or 0 for x in yielding), default=math.inf)
+    return any(isinstance(x, ast.Attribute) and isinstance(x.ctx, ast.Store) and x.lineno > end for x in nodes)
 
 
 def _accumulation_of(trainer: Any, sizes: tuple[int, int]) -> Accumulation | None:
