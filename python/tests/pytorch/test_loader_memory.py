@@ -4,6 +4,7 @@ test_differential.py compares such datasets with Lightning and the Trainer.
 """
 
 import io
+import os
 from collections import OrderedDict
 from collections.abc import Callable
 from pathlib import Path
@@ -11,12 +12,14 @@ from typing import Any
 
 import pytest
 import torch
-from test_changes import CountingReads, Script, X, Y, refused, train_by_hand
+from test_changes import CountingReads, Curriculum, Script, X, Y, refused, train_by_hand
 from test_feeding import fed, loop, training
 from torch.utils.data import ConcatDataset, DataLoader, Subset, TensorDataset
 
 import lockstep
 from lockstep.torch._feed._reading import Splits
+
+slow = pytest.mark.skipif(os.environ.get("LOCKSTEP_TIER") != "all", reason="it runs in the tier all")
 
 
 class Cached(TensorDataset):
@@ -104,6 +107,14 @@ def test_a_counter_that_cannot_be_set_back_is_refused() -> None:
         Script().save(data=DataLoader(Both(), 16))
 
 
+@slow
+@pytest.mark.parametrize(("persistent", "step"), [(False, 2), (True, 4)])
+def test_a_change_that_running_workers_would_not_see_is_refused(persistent: bool, step: int) -> None:
+    loader = DataLoader(records := Curriculum(), 16, num_workers=1, persistent_workers=persistent)
+    with refused(f"Curriculum.epoch. after step {step}.*have copies of the dataset"):
+        Script().fit(data=loader, on_step=lambda _: setattr(records, "epoch", 3), on_step_every=step)
+
+
 def test_callbacks_and_a_stop_find_the_counter_of_their_step() -> None:
     def on_step(epoch: lockstep.torch.Epoch) -> None:
         counts.append(records.count)
@@ -115,6 +126,7 @@ def test_callbacks_and_a_stop_find_the_counter_of_their_step() -> None:
     assert (counts, records.count) == ([48, 96], 96)
 
 
+@slow
 def test_a_training_whose_callback_sets_the_counter_is_not_continued_with_other_batches() -> None:
     def reset(epoch: lockstep.torch.Epoch | None = None) -> None:
         if epoch and epoch.number == 2 and not interrupted:

@@ -256,6 +256,17 @@ class Monitor:
             return
         change.obstacle = change.obstacle or obstacle
 
+    def check_workers(self, change: Change, *, ends_epoch: bool) -> None:
+        """Refuse to read changed data again if the loader's workers would have kept their copies of the dataset."""
+        loader, own = self._data, [x for x in change.variables if x.kind == "data"]
+        has_copies = isinstance(loader, DataLoader) and loader.num_workers and (loader.persistent_workers or not ends_epoch)
+        is_shared = any(isinstance(x.owner, Tensor) and x.owner.is_shared() for x in own)
+        if change.of_data and own and has_copies and not is_shared and "data" not in change.replaced and self.has_other_data():
+            change.obstacle = change.obstacle or (
+                "in your own loop, the running workers of the DataLoader would not see it, because they have copies of the "
+                "dataset. Make the change at the end of an epoch, and do not use persistent_workers"
+            )
+
     def _has_other_length(self) -> bool:
         """Report whether a fed loader has another number of batches than the epochs of the job."""
         source = (preview := self._job.data.preview) and preview.stream.source

@@ -249,7 +249,9 @@ class Epochs:
                 follower.commit()
             raise failure
 
-        if follower and "on_epoch" not in callbacks and position % self._job.data.whole_epoch():
+        ends_epoch = "on_epoch" in callbacks or not position % self._job.data.whole_epoch()
+        self._monitor.check_workers(change, ends_epoch=ends_epoch)
+        if follower and not ends_epoch:
             self._monitor.refuse_data(change, "the Trainer's own loop has already read the next batch, so make the change in on_epoch_end")
 
         self.stopped = epoch._stopped
