@@ -54,34 +54,48 @@ def rules(folder: str, table: pd.DataFrame) -> dict[str, str]:
     return {name: found.group() for name, pattern in RULES.items() if (found := re.search(pattern, output))}
 
 
-def continuing(folder: str, table: pd.DataFrame) -> dict[str, str]:
-    """Trains on 60% of the rows, and returns for each later table whether the continued job gets a test score."""
+def later_tables(table: pd.DataFrame, numbered: bool) -> tuple[pd.DataFrame, dict[str, pd.DataFrame]]:
+    """Returns half of the rows as a first table, and the tables that might follow it, by their description.
+
+    If numbered is true, all of them have a column that numbers their rows.
+    """
     table = table.sample(frac=1, random_state=0)
     changeable = table.iloc[:, 1:-1]
     if "rownames" in table.select_dtypes("number"):  # Once shuffled, they would be an input that gives old rows away.
         table = table.drop(columns="rownames")
+
+    def number(rows: pd.DataFrame) -> pd.DataFrame:
+        return rows.assign(row=range(1, len(rows) + 1))[["row", *rows.columns]] if numbered else rows
+
     n = len(table)
-    old = table[: n * 6 // 10]
+    later = {"only new rows": number(table[n // 2 :]), "old and new rows": number(table[n * 2 // 10 :].iloc[::-1])}
+    values = changeable.select_dtypes("number").nunique()
+    if (values > 2).any():
+        column = values[values > 2].index[-1]
+        changed = number(table).assign(**{column: table[column] + 1})
+        later["a changed column and more rows"] = changed[: n * 7 // 10]
+        later["a changed column and other rows"] = changed[n // 20 : n * 7 // 10]
+    return number(table[: n // 2]), later
+
+
+def continuing(folder: str, table: pd.DataFrame) -> dict[str, str]:
+    """Trains on half of the rows, and returns for each later table whether the continued job gets a test score."""
     train = "--set steps=1 --set lanes=1 --batch-size 4 --workers 1 --threads 1 --runs none --out first.safetensors"
-    if lockstep(folder, "train", old, *train.split()) is None:
-        return {"no first model": ""}
-
-    later = {"only new rows": table[len(old) :], "old and new rows": table[n * 2 // 10 :].iloc[::-1]}
-    numbers = changeable.select_dtypes("number").nunique()
-    if (numbers > 2).any():
-        column = numbers[numbers > 2].index[-1]
-        later["a changed column"] = table[n // 20 : n * 7 // 10].assign(**{column: table[column] + 1})
-
     results = {}
-    for name, rows in later.items():
-        output = lockstep(folder, "validate", rows, "--model", "first.safetensors", "--resolved")
-        if output is None:
-            outcome = "refused"
-        elif NO_SCORE in output:
-            outcome = NO_SCORE
-        else:
-            outcome = "tested by ID" if "row_id:" in output else "tested"
-        results[f"{name}: {outcome}"] = ""
+    for kind in ("plain", "numbered"):
+        old, later = later_tables(table, kind == "numbered")
+        if lockstep(folder, "train", old, *train.split()) is None:
+            return {"no first model": ""}
+
+        for name, rows in later.items():
+            output = lockstep(folder, "validate", rows, "--model", "first.safetensors", "--resolved")
+            if output is None:
+                outcome = "refused"
+            elif NO_SCORE in output:
+                outcome = NO_SCORE
+            else:
+                outcome = "tested by ID" if re.search(r'row_id: [^"]', output) else "tested by inputs"
+            results[f"{kind}, {name}: {outcome}"] = ""
     return results
 
 

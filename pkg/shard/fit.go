@@ -82,18 +82,26 @@ type Unseen struct {
 	EveryClass bool `json:"every_class,omitempty"`
 }
 
-// Checksums describes the columns of a table as a whole, so that a later job can tell which of them have changed.
+// Checksums describes a table as a whole, so that a later job can tell what has changed in it.
 type Checksums struct {
-	// Rows is the number of rows at the beginning of the table that were summed.
 	Rows int64 `json:"rows"`
-	// ByTarget has a sum for each input column, over the hashes of each value together with its row's target. IDs is that
-	// sum for the column of ids.
-	ByTarget map[string]uint32 `json:"by_target"`
-	IDs      uint32            `json:"ids,omitempty"`
-	// ByRow is like ByTarget, with the number of the row instead of its target. It is nil unless the ids run 1, 2, 3, ….
-	ByRow map[string]uint32 `json:"by_row,omitempty"`
-	// Inputs holds sums of signs, to each of which a row adds 1 or -1 by the hash of its inputs.
-	Inputs [8]int32 `json:"inputs"`
+	// Columns has a sum for each input column, over the hashes of each value together with its row's target. It covers
+	// the first 65,536 rows.
+	Columns map[string]uint32 `json:"columns"`
+	// Inputs is a count sketch of the hashes of the rows' inputs. WithIDs is one of the inputs together with the ids, if
+	// the table has them.
+	Inputs  []int32 `json:"inputs"`
+	WithIDs []int32 `json:"with_ids,omitempty"`
+	// Numbers is set if all ids end in a number.
+	Numbers *Numbers `json:"numbers,omitempty"`
+}
+
+// Numbers holds the range of a table's ids, and for each column a sum over the hashes of each value together with
+// its row's id.
+type Numbers struct {
+	First   uint64            `json:"first"`
+	Last    uint64            `json:"last"`
+	Columns map[string]uint32 `json:"columns"`
 }
 
 // HoldsRecords reports whether f contains records of the training data, which then also end up in the model file. That

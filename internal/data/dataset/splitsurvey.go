@@ -191,7 +191,7 @@ func (t Trained) OccursIn(ctx context.Context, spec Spec, root string) bool {
 	if !ok {
 		return false
 	}
-	if t.changesIn(ctx, spec, root).SameRows {
+	if changes := t.changesIn(ctx, spec, root); changes.SameRows || changes.IDs {
 		return true
 	}
 	found, err := tables.HasTrainedRows(ctx, o, spec.env(root), whole, t.Fit.Columns, t.Records)
@@ -201,17 +201,18 @@ func (t Trained) OccursIn(ctx context.Context, spec Spec, root string) bool {
 // changesIn compares the training table of spec with the model's checksums.
 func (t Trained) changesIn(ctx context.Context, spec Spec, root string) tables.Changes {
 	o, whole, ok := spec.wholeTable()
-	if !ok || t.Fit.Unseen == nil || t.Fit.Unseen.Checksums == nil && t.Data.RowID() == "" {
+	if !ok || t.Fit.Unseen == nil || t.Fit.Unseen.Checksums == nil {
 		return tables.Changes{}
 	}
 	// An error in the data is reported later.
-	changes, _ := tables.FindChanges(ctx, o, spec.env(root), whole, t.Data.RowID(), t.Fit.Unseen)
+	changes, _ := tables.FindChanges(ctx, o, spec.env(root), whole, t.Data.RowID(), t.Data.rounding(), t.Fit.Unseen)
 	return changes
 }
 
-// HasOtherIDsIn reports whether there is evidence that the model's rows have other ids in the training table of spec.
-func (t Trained) HasOtherIDsIn(ctx context.Context, spec Spec, root string) bool {
-	return t.changesIn(ctx, spec, root).IDs
+// MayHaveOtherIDsIn reports whether the training table of spec may have given the ids of the model's rows to other rows.
+func (t Trained) MayHaveOtherIDsIn(ctx context.Context, spec Spec, root string) bool {
+	changes := t.changesIn(ctx, spec, root)
+	return changes.IDs || changes.MayBeRenumbered
 }
 
 // IsHeldOutBy reports whether there is evidence that spec, which draws by content, holds out some of the model's training
@@ -221,7 +222,11 @@ func (t Trained) IsHeldOutBy(ctx context.Context, spec Spec, root string) bool {
 	if !ok {
 		return false
 	}
-	if spec.RowID() == "" && spec.Group() == "" && t.changesIn(ctx, spec, root).Inputs {
+	changes := t.changesIn(ctx, spec, root)
+	if spec.RowID() != "" && (changes.IDs || changes.MayBeRenumbered && changes.SameRows) {
+		return true
+	}
+	if spec.RowID() == "" && spec.Group() == "" && changes.Inputs {
 		return true
 	}
 	train, _, _ := spec.splits()

@@ -177,6 +177,68 @@ func TestChangedCategoriesGetNoTestScore(t *testing.T) {
 	}
 }
 
+// A table of categories has no quantiles either, so only the model's sketches can show whether its ids have moved.
+func TestCategoriesAreRecognizedByWhatIsUnchanged(t *testing.T) {
+	const header = "key,plan,c1,c2,c3,c4,c5,y"
+	table := func(from, to, month int, key func(customer, row int) string) []string {
+		return generate(to-from, func(i int, _ *rand.Rand) string {
+			random := rand.New(rand.NewPCG(uint64(from+i), 7))
+			row := fmt.Sprint(key(from+i, i), ",p", (random.IntN(3)+month)%3)
+			for range 5 {
+				row += fmt.Sprint(",v", random.IntN(9))
+			}
+			return fmt.Sprint(row, ",", random.IntN(2) == 0)
+		})
+	}
+	namedRow := func(_, row int) string { return fmt.Sprint("row", row+1) }
+
+	for _, c := range []struct {
+		name            string
+		key             func(customer, row int) string
+		from, to, month int
+		want            string
+	}{
+		{"serial numbers", rowNumber, 0, 700, 1, "key"},
+		{"row numbers of a table with few old rows", rowNumber, 500, 1100, 0, ""},
+		{"keys of other customers", customerKey, 50, 700, 1, "key"},
+		{"row numbers", rowNumber, 20, 700, 0, ""},
+		{"named rows", namedRow, 20, 600, 0, ""},
+	} {
+		root := t.TempDir()
+		first, err := resolveTable(t, root, automaticTable, header, table(0, 600, 0, c.key))
+		noError(t, err)
+		trainTo(t, first, 1, "first.safetensors")
+
+		second, err := resolveTable(t, root, continuedTable, header, table(c.from, c.to, c.month, c.key))
+		noError(t, err)
+		if !second.Isolated(shard.Test) {
+			t.Errorf("%s: the job has no test set that counts as unseen", c.name)
+		}
+		if got := second.Spec.Data.RowID(); got != c.want {
+			t.Errorf("%s: the rows are identified by %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestNewBatchOfAnExperimentIsTested(t *testing.T) {
+	batch := func(seed uint64) []string {
+		random := rand.New(rand.NewPCG(seed, 1))
+		return generate(480, func(i int, _ *rand.Rand) string {
+			return fmt.Sprintf("s%d,d%d,%.4f,%.4f,g%d", i%2, i/2%3, random.Float64(), random.Float64(), i/6%2)
+		})
+	}
+	root := t.TempDir()
+	first, err := resolveTable(t, root, automaticTable, "sex,diet,a,b,y", batch(1))
+	noError(t, err)
+	trainTo(t, first, 1, "first.safetensors")
+
+	second, err := resolveTable(t, root, continuedTable, "sex,diet,a,b,y", batch(2))
+	noError(t, err)
+	if second.Test == nil {
+		t.Error("the new batch has no test set")
+	}
+}
+
 // Rows with equal inputs would otherwise share their second position, and be held out together.
 func TestIDsSpreadEqualInputsOverTheSplits(t *testing.T) {
 	rows := generate(1000, func(i int, random *rand.Rand) string {
@@ -314,6 +376,29 @@ func TestContinuedModelRoundsAsBefore(t *testing.T) {
 		t.Error("the test set does not count as unseen")
 	}
 	wantUntrained(t, second, trained)
+}
+
+func TestRowsKeepTheirSplitsWhenPrintedWithFewerDigits(t *testing.T) {
+	table := func(format string) []string {
+		return generate(400, func(i int, _ *rand.Rand) string {
+			random := rand.New(rand.NewPCG(uint64(i), 3))
+			return fmt.Sprintf("%.3f,"+format+",%t", float64(i*7919%1000+1)/1000, random.NormFloat64(), i%4 == 0)
+		})
+	}
+	root := t.TempDir()
+	first, err := resolveTable(t, root, automaticTable, "a,b,y", table("%v"))
+	noError(t, err)
+	trainTo(t, first, 1, "first.safetensors")
+	trained := valuesBySplit(t, first, "a")[shard.Train]
+
+	for _, rows := range [][]string{table("%f")[20:], slices.Concat(table("%v"), table("%f"))[20:]} {
+		second, err := resolveTable(t, root, continuedTable, "a,b,y", rows)
+		noError(t, err)
+		if !second.Isolated(shard.Test) {
+			t.Fatal("the job has no test set that counts as unseen")
+		}
+		wantUntrained(t, second, trained)
+	}
 }
 
 func TestContinuedJobValidatesEveryClass(t *testing.T) {

@@ -62,7 +62,7 @@ func (j *Job) SplitNote() string {
 	if below := j.Spec.Data.Unseen.Below; below > 0 && below < 1 && (j.Isolated(shard.Test) || j.Isolated(shard.Validation)) {
 		rule := "no record that the start model was trained on is held out, unless its inputs have changed since"
 		if id := cmp.Or(j.Spec.Data.RowID(), j.Spec.Data.Group()); id != "" {
-			rule = fmt.Sprintf("no record with a %q that the start model was trained on is held out", id)
+			rule = fmt.Sprintf("rows are recognized by their %q, and none that the start model was trained on is held out", id)
 		}
 		rules = append(rules, rule)
 	}

@@ -64,7 +64,7 @@ func (r *resolver) inheritRowIdentity(ctx context.Context) (*job.Spec, error) {
 	id := old.Data.RowID()
 	switch {
 	case id == "" || d.Has("data.row_id") || dataset.FindRowID(ctx, d.Data, r.root, id) != id:
-	case trainedOn(r.start).HasOtherIDsIn(ctx, d.Data, r.root):
+	case trainedOn(r.start).MayHaveOtherIDsIn(ctx, d.Data, r.root):
 		disregardID(d, id)
 	default:
 		d.Set("data.row_id", id)
@@ -75,7 +75,7 @@ func (r *resolver) inheritRowIdentity(ctx context.Context) (*job.Spec, error) {
 // disregardID makes a job recognize its rows by their inputs, although its start model had the given id column.
 func disregardID(d *draft.Draft, id string) {
 	d.Replace("data.row_id", "")
-	d.Because("data.row_id", "the old rows have other values of %q now, so that column does not identify them", id)
+	d.Because("data.row_id", "the values of %q may not have stayed with their rows", id)
 }
 
 // identifyRows chooses how a job recognizes its rows, unless a start model has decided that. copies describes the table.
@@ -86,7 +86,7 @@ func (r *resolver) identifyRows(ctx context.Context, d *draft.Draft, copies data
 
 	if copies.Rounded != "" {
 		d.Set("data.rounded_copies", string(copies.Rounded))
-		d.Because("data.rounded_copies", "some rows differ only by rounding noise")
+		d.Because("data.rounded_copies", "rounding noise must not put a row or its copy into another split")
 	}
 	// A copy goes to the split of its original, whatever its own id is. With many copies, the model's bound would
 	// therefore miss many of its training rows.

@@ -87,8 +87,15 @@ func (r *resolver) holdOutUnseen(ctx context.Context) (*job.Spec, error) {
 	if d.Has("data.appended_at") || !trainedOn(r.start).IsHeldOutBy(ctx, d.Data, r.root) {
 		return d.Spec, nil
 	}
-	if id := d.Data.RowID(); id != "" && bound.ByInputs && !r.given.Has("data.row_id") {
-		disregardID(d, id)
+	// If the bound holds for both the ids and the inputs, the job may have chosen the ones that have changed.
+	id := r.start.Training.Data.RowID()
+	if bound.ByInputs && !r.given.Has("data.row_id") && dataset.FindRowID(ctx, d.Data, r.root, id) == id {
+		if d.Data.RowID() == id {
+			disregardID(d, id)
+		} else {
+			d.Replace("data.row_id", id)
+			d.Because("data.row_id", "the old rows have other inputs now")
+		}
 		if _, err := d.Apply(); err != nil || !trainedOn(r.start).IsHeldOutBy(ctx, d.Data, r.root) {
 			return d.Spec, err
 		}

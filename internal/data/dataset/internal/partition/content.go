@@ -121,15 +121,25 @@ func (c *Content) sort(records []record, seed uint64) []placed {
 
 	start := uint32(0)
 	for _, end := range next[:buckets] {
-		slices.SortFunc(all[start:end], func(a, b placed) int {
-			return cmp.Or(cmp.Compare(a.position, b.position), cmp.Compare(a.key, b.key), cmp.Compare(a.number, b.number))
-		})
+		slices.SortFunc(all[start:end], comparePlaced)
 		start = end
 	}
 	for i, p := range all {
 		records[i] = p.record
 	}
 	return all
+}
+
+func comparePlaced(a, b placed) int {
+	return cmp.Or(cmp.Compare(a.position, b.position), cmp.Compare(a.key, b.key), cmp.Compare(a.number, b.number))
+}
+
+// hashOfCopy returns the hash of a record that follows n others with the given hash, if copies are drawn separately.
+func hashOfCopy(hash uint64, n int) uint64 {
+	if n == 0 {
+		return hash
+	}
+	return stats.FingerprintWord(hash + uint64(n))
 }
 
 // settleCopies deals with the records of p that have equal hashes. Either all but the first follow that one, and are
@@ -158,7 +168,7 @@ func (p *Plan) settleCopies() {
 			c.second.follow(r.record, leader.record)
 			continue
 		case i > first:
-			c.hashes[r.number] = stats.FingerprintWord(c.hashes[r.number] + uint64(i-first))
+			c.hashes[r.number] = hashOfCopy(c.hashes[r.number], i-first)
 		}
 		p.records = append(p.records, r.record)
 	}

@@ -12,8 +12,7 @@ type secondHashes struct {
 	uncovered bool     // The bound may miss the second hash of some training record.
 }
 
-// maxRepeated is the fraction of records with equal second hashes from which on those hashes are not used. Such records
-// would be held out together, although they agree only by chance.
+// maxRepeated is the fraction of records with equal second hashes from which on they are taken to agree by chance.
 const maxRepeated = 0.01
 
 // SetSecondHash gives a record a second hash. Either all records of a plan need one, or none.
@@ -33,18 +32,36 @@ func (s *secondHashes) follow(r, leader record) {
 	}
 }
 
-// useFor decides whether the given records are drawn by both hashes.
+// useFor makes the draw of the given records go by both hashes.
+//
+// Records whose second hashes agree by chance must not be held out together. Each of them gets a hash of its own, which
+// is the one that settleCopies gives it in a later plan.
 func (s *secondHashes) useFor(records []record) {
-	if len(s.hashes) == 0 || len(records) == 0 {
+	s.inUse = len(s.hashes) > 0
+	if !s.inUse {
 		return
 	}
-	hashes := make([]uint64, len(records))
+	sorted := make([]placed, len(records))
 	for i, r := range records {
-		hashes[i] = s.hashes[r.number]
+		sorted[i] = placed{s.hashes[r.number], r}
 	}
-	slices.Sort(hashes)
-	repeated := len(records) - len(slices.Compact(hashes))
+	slices.SortFunc(sorted, comparePlaced)
 
-	s.inUse = float64(repeated) < maxRepeated*float64(len(records))
-	s.uncovered = s.uncovered || !s.inUse
+	repeated := 0
+	for i := 1; i < len(sorted); i++ {
+		if sorted[i].position == sorted[i-1].position {
+			repeated++
+		}
+	}
+	if float64(repeated) < maxRepeated*float64(len(records)) {
+		return
+	}
+
+	first := 0
+	for i, r := range sorted {
+		if r.position != sorted[first].position {
+			first = i
+		}
+		s.hashes[r.number] = hashOfCopy(r.position, i-first)
+	}
 }

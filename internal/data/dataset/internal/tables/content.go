@@ -19,6 +19,10 @@ type rowHasher struct {
 	// skipsMissing is true if a row without a group is related to no other row, as in a stratified split.
 	skipsMissing bool
 	rounding     Rounding // the value of CSV.RoundedCopies
+
+	// inputsHash is the last result of ofInputs, and inputsRow is the number of its row plus 1.
+	inputsHash uint64
+	inputsRow  int64
 }
 
 // newRowHasher chooses the columns to hash, and records them in h. It also gives the plan its rule for copies.
@@ -73,9 +77,17 @@ func hashedInputs(o *CSV, rows *tablefile.Rows, names []string) (columnSet, []st
 // hash returns the hash of the current row's group or id, or else of its inputs.
 func (r *rowHasher) hash(rows *tablefile.Rows) uint64 {
 	if r.group == nil || r.skipsMissing && isMissing(rows, r.group[0].at, core.ColCategory) {
-		return r.content(r.inputs, rows)
+		return r.ofInputs(rows)
 	}
 	return r.content(r.group, rows)
+}
+
+// ofInputs returns the hash of the current row's inputs. It computes that only once for each row.
+func (r *rowHasher) ofInputs(rows *tablefile.Rows) uint64 {
+	if r.inputsRow != rows.Number+1 {
+		r.inputsHash, r.inputsRow = r.content(r.inputs, rows), rows.Number+1
+	}
+	return r.inputsHash
 }
 
 // content is like columnSet.fingerprint, but gives the same hash if a later job reads a number or a text as another

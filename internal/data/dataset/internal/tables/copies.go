@@ -29,7 +29,8 @@ const (
 type Copies struct {
 	Rare bool // Some rows repeat, but fewer than minCopies.
 	Many bool // More rows repeat than that, and than chance explains.
-	// Rounded is set if some rows are equal only apart from rounding noise. It is the rounding that finds the most of them.
+	// Rounded is the rounding that finds the most rows which are equal only apart from noise. It is set even without such
+	// rows if some numbers have more than six decimals, because a later export would hardly repeat all their digits.
 	Rounded Rounding
 }
 
@@ -37,6 +38,7 @@ type Copies struct {
 type repeatCounter struct {
 	rounding                        Rounding
 	ofInputs, ofExactInputs, ofRows stats.Sketch
+	hasRounded                      bool // The rounding has changed some number.
 }
 
 func (c *repeatCounter) see(rows *tablefile.Rows, inputs, targets columnSet) {
@@ -45,7 +47,9 @@ func (c *repeatCounter) see(rows *tablefile.Rows, inputs, targets columnSet) {
 	// Keep the high bits of the inputs' fingerprint, so that all sketches sample the same rows.
 	if c.ofInputs.Counts[fingerprint] > 0 {
 		c.ofRows.Add(fingerprint ^ targets.fingerprint(rows, c.rounding)>>32)
-		c.ofExactInputs.Add(fingerprint ^ inputs.fingerprint(rows, NoRounding)>>32)
+		exact := inputs.fingerprint(rows, NoRounding)
+		c.ofExactInputs.Add(fingerprint ^ exact>>32)
+		c.hasRounded = c.hasRounded || exact != fingerprint
 	}
 }
 
@@ -58,24 +62,24 @@ func (c *repeatCounter) merged() float64 {
 func FindCopies(ctx context.Context, o *CSV, e *core.Env, whole core.Split) (Copies, error) {
 	s := csvSource{WithDefaults(o), e, whole}
 	var inputs, targets columnSet
-	counter, toDecimals := &repeatCounter{rounding: ToFloat32}, &repeatCounter{rounding: ToDecimals}
+	counter, toFloat32 := &repeatCounter{rounding: ToDecimals}, &repeatCounter{rounding: ToFloat32}
 	rows := 0.0
 	err := s.eachCounted(ctx, func(r *tablefile.Rows) error {
 		if rows++; rows == 1 {
 			inputs, targets = inputsAndTargets(s.opts, r)
 		}
 		counter.see(r, inputs, targets)
-		toDecimals.see(r, inputs, targets)
+		toFloat32.see(r, inputs, targets)
 		return nil
 	})
-	if toDecimals.merged() > counter.merged() {
-		counter = toDecimals
+	if toFloat32.merged() > counter.merged() {
+		counter = toFloat32
 	}
 
 	distinct := float64(rows * distinctFraction(&counter.ofInputs))
 	repeats := rows - distinct
 	found := Copies{Rare: 0 < repeats && repeats < minCopies*rows}
-	if counter.merged() > 0 {
+	if counter.hasRounded {
 		found.Rounded = counter.rounding
 	}
 	if err != nil || repeats < minCopies*rows || distinct < partition.FewDistinct {

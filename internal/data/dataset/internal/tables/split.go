@@ -45,9 +45,9 @@ func withSplitFields(fields []nn.Field) []nn.Field {
 				"change. lockstep sets it if the model ignores a column of unique IDs. With `\"\"`, only the inputs are hashed"},
 		nn.Field{Name: "rounded_copies", Type: nn.TypeText, Values: []string{string(ToFloat32), string(ToDecimals)},
 			Summary: "compares numbers with this precision when the table is split, so that rows which differ only by rounding noise " +
-				"count as copies. lockstep sets it if the table has such rows"},
+				"count as copies. lockstep sets it if the table has such rows, or numbers with more than six decimals"},
 		nn.Field{Name: "checksums", Type: nn.TypeBoolean,
-			Summary: "stores a checksum of each whole column in the model, from which a job that continues it can tell that the rows or their " +
+			Summary: "stores checksums of the table in the model, from which a job that continues it can tell that the rows or their " +
 				"IDs have changed. lockstep sets it together with `splitter: 3`"})
 }
 
@@ -108,8 +108,8 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 			if hasher, err = s.newRowHasher(ctx, h, plan, rows); err != nil {
 				return err
 			}
-			if s.opts.Checksums && len(imageColumns(s.opts)) == 0 { // The sums would read every image once more.
-				sums = newSummer(s.opts, rows, hasher.inputs, s.opts.RowID, maxSummedRows)
+			if s.opts.Checksums && len(imageColumns(s.opts)) == 0 {
+				sums = newSummer(s.opts, rows, hasher, s.opts.RowID != "" && h.Group == "")
 			}
 		}
 		if sums != nil {
@@ -137,7 +137,7 @@ func (s csvSource) addRows(ctx context.Context, plan *partition.Plan, h *core.Ho
 			plan.Content.SetHash(rows.Number, hasher.hash(rows))
 		}
 		if hasher != nil && hashesBoth {
-			plan.Content.SetSecondHash(rows.Number, hasher.content(hasher.inputs, rows))
+			plan.Content.SetSecondHash(rows.Number, hasher.ofInputs(rows))
 		}
 		switch key {
 		case partition.ByNothing:

@@ -95,7 +95,7 @@ func HoldsOutTrainedRows(ctx context.Context, o *CSV, e *core.Env, train core.Sp
 	if err := errors.Join(allErr, err); err != nil {
 		return false, err
 	}
-	heldOut := train.Holdout.Test.Fraction + train.Holdout.Validation.Fraction
+	heldOut := min(train.Holdout.Test.Fraction+train.Holdout.Validation.Fraction, train.Holdout.Unseen.Below)
 
 	lost, expected := 0, 0.0
 	for i, c := range fitted {
