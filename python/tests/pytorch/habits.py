@@ -318,6 +318,7 @@ data = Own()"""
 
 
 _COUNTS = "self.reads += 1", "factor = 1 + (self.reads > 70)"
+_IDLE_COUNT = "self.reads += 1", "factor = 1"
 _TAPE = 'class Tape:\n    def seek(self, to): pass\n    def read(self): return 1\n'  # a file without tell
 _GAIN_AT_STEP_2 = _callback("on_step_end", "data.gain = 1 + (state.global_step >= 2)")
 _FURTHER_CALL = "if epoch == 1:\n    self.trainer.fit_loop.max_epochs += 1"  # Lightning's training then needs a further call of fit
@@ -378,6 +379,44 @@ STATEFUL = {
     "hook sets what a stream's lambda reads": unsupported(
         "data", "plain", data="gain = lambda: knobs.penalty + 1\n" + _stream("self.gain = gain", "self.gain()"), epoch="knobs.penalty = 2"
     ),
+    "hook steers by a counter that no record uses": habit(
+        "data rate", "plain", "lightning", data=_dataset("self.reads = 0", *_IDLE_COUNT), epoch='optimizer.param_groups[0]["lr"] = 5 / data.reads'
+    ),
+    "hook branches on a counter that no record uses": habit(
+        "data", data=_dataset("self.reads = 0", *_IDLE_COUNT), epoch="if data.reads == 2 * records:\n    net[0].weight.data.mul_(0.5)"
+    ),
+    "hook logs a counter": habit("data", data=_dataset("self.reads = 0", *_IDLE_COUNT), epoch="print(data.reads)"),
+    "hook sets what set_epoch reads": unsupported(
+        "data", "plain", data=_stream("self.gain = 1\n    def set_epoch(self, epoch): print(epoch, self.gain)", "self.gain"), epoch="data.gain = 2"
+    ),
+    "hook sets what set_epoch stores": unsupported(
+        "data",
+        "plain",
+        "lightning",
+        data=_stream("self.gain = 1.0\n    def set_epoch(self, epoch): self.gain = 1.0", "self.gain"),
+        epoch="data.gain = 2.0",
+    ),
+    "hook changes one fixed record": habit("data", data=_dataset("self._bad = -1", "factor = 1 + 4 * (i == self._bad)"), epoch="data._bad = 2"),
+    "hook changes one random record": habit(
+        "data", data=_dataset("self.bad = -1", "factor = random.random() + 4 * (i == self.bad)"), epoch="data.bad = 2"
+    ),
+    "hook seeds the dataset's generator": habit(
+        "data", data=_dataset("self.rng = random.Random(1)", "factor = 2 * self.rng.random()"), epoch="data.rng.seed(epoch)"
+    ),
+    "hook sets a shared number": habit(
+        "data", data=_dataset('self.gain = __import__("multiprocessing").Value("d", 1)', "factor = self.gain.value"), epoch="data.gain.value += 1"
+    ),
+    "deque as the dataset's counter": habit(
+        "data", data="import collections\n" + _dataset("self.seen = collections.deque(maxlen=120)", "self.seen.append(i)", "factor = 1 + (len(self.seen) > 100)")
+    ),
+    "deque of transforms that take turns": habit(
+        "data",
+        data="import collections\n" + _dataset("self.turns = collections.deque([abs] * 4 + [math.exp])", "self.turns.rotate()", "factor = self.turns[0](1)"),
+    ),
+    "queue as the dataset's counter": unsupported(
+        "data", data="import queue\n" + _dataset("self.seen = queue.Queue()", "self.seen.put(i)", "factor = 1 + (self.seen.qsize() > 100)")
+    ),
+    "stream holds an iterator": unsupported("data", data=_stream("self.turns = itertools.count()", "1 + (next(self.turns) > 70)")),
 }
 HABITS |= STATEFUL
 

@@ -362,7 +362,7 @@ class Paced(Curriculum):
 
 def test_a_dataset_without_a_loader_is_read_again() -> None:
     records = Paced()
-    with pytest.warns(UserWarning, match="training data after epoch 1"):
+    with pytest.warns(UserWarning, match="training data .Paced.epoch. after epoch 1"):
         Script().fit(data=records, batch_size=16, on_epoch=lambda epoch: records.set_epoch(epoch.number), epochs=2)
 
 

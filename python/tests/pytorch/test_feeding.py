@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from itertools import count
 from pathlib import Path
-from queue import SimpleQueue
 from typing import Any
 
 import numpy as np
@@ -138,10 +137,10 @@ def test_a_dataset_with_its_own_generator_is_read_again() -> None:
 def test_a_bookmark_that_misleads_is_dropped() -> None:
     def loader() -> D.DataLoader:
         def draw() -> float:
-            reads.put(None)  # a state that the test reads of fit do not recognize
-            return noise() + (reads.qsize() > 400)
+            reads.append(0)  # a state that the test reads of fit do not recognize
+            return noise() + (len(reads) > 400)
 
-        reads = SimpleQueue[None]()
+        reads = bytearray()
         return D.DataLoader(Noisy(draw), 4)
 
     with fed(loader(), epochs=20) as program:

@@ -4,19 +4,21 @@ test_differential.py compares such datasets with Lightning and the Trainer.
 """
 
 import io
+import itertools
 import os
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 import torch
-from test_changes import CountingReads, Curriculum, Script, X, Y, refused, train_by_hand
+from test_changes import CountingReads, Curriculum, Paced, Script, X, Y, refused, train_by_hand
 from test_feeding import fed, loop, training
-from torch.utils.data import ConcatDataset, DataLoader, Subset, TensorDataset
+from torch.utils.data import ConcatDataset, DataLoader, IterableDataset, Subset, TensorDataset
 
 import lockstep
+from lockstep.torch._feed._memory import used_by
 from lockstep.torch._feed._reading import Splits
 
 slow = pytest.mark.skipif(os.environ.get("LOCKSTEP_TIER") != "all", reason="it runs in the tier all")
@@ -142,4 +144,87 @@ def test_a_training_whose_callback_sets_the_counter_is_not_continued_with_other_
 
     got.fit(data=DataLoader(records, 16), on_epoch=reset, fresh=True)
     want = train_by_hand(records := CountingReads(70), 3, reset)
+    torch.testing.assert_close(got.module.weight, want.module.weight, atol=1e-5, rtol=0)
+
+
+@pytest.mark.parametrize("is_fed", [False, True])
+def test_a_log_becomes_a_state_if_a_callback_computes_with_it(is_fed: bool) -> None:
+    def logs(data: Cached) -> None:
+        print(len(data.log))
+
+    def steers(data: Cached) -> float:
+        return 5 / len(data.log)
+
+    records = Cached()
+    with used_by(steers if is_fed else logs, records):
+        assert ("draws" in Splits(Path(), training(DataLoader(records, 4), epochs=3)).order) == is_fed
+
+
+class Holding(IterableDataset):
+    def __init__(self, records: Iterator[Any]) -> None:
+        self.records = records
+
+    def __iter__(self) -> Iterator[Any]:
+        return self.records
+
+
+WRAPPERS = [lambda x: itertools.islice(x, 99), lambda x: DataLoader(Holding(x), None)]
+
+
+@pytest.mark.parametrize("wrap", [iter, *(pytest.param(wrap, marks=slow) for wrap in WRAPPERS)])
+def test_a_stream_that_was_read_beyond_a_stop_is_not_used_again(wrap: Callable[[Any], Any]) -> None:
+    batches, script = itertools.cycle(DataLoader(TensorDataset(X, Y), 16)), Script()
+    script.fit(data=wrap(batches), epochs=None, steps=20, on_step=lambda epoch: epoch.stop(), on_step_every=3)
+    with refused("earlier call of fit stopped early.*Create that object again"):
+        script.fit(data=wrap(batches), epochs=None, steps=20)
+
+
+@slow
+def test_a_stream_continues_after_a_training_that_had_all_its_steps() -> None:
+    batches, got = itertools.cycle(DataLoader(TensorDataset(X, Y), 16)), Script()
+    for steps in (3, 5):
+        got.fit(data=batches, epochs=None, steps=steps, on_step=print, on_step_every=2)
+    torch.testing.assert_close(got.module.weight, train_by_hand(TensorDataset(X, Y), 2).module.weight, atol=1e-5, rtol=0)
+
+
+@slow
+@pytest.mark.parametrize("draws", [None, 20])
+def test_a_counter_that_was_read_beyond_an_early_stop_is_not_used_again(draws: int | None) -> None:
+    records, script = CountingReads(70), Script()
+    worsening = DataLoader(TensorDataset(X, -Y), 16)
+    script.fit(data=DataLoader(records, 16), epochs=20, draws=draws, validation=worsening, overrides={"early_stop": {"patience": 1}})
+    with refused("earlier call of fit stopped early"):
+        script.fit(data=DataLoader(records, 16))
+    script.fit(data=DataLoader(CountingReads(70), 16))
+
+
+def test_a_callback_cannot_use_the_counter_of_epochs_that_are_written_ahead() -> None:
+    records, script = CountingReads(70), Script()
+    with refused("a callback uses count.*remove draws"):
+        script.fit(data=DataLoader(records, 16), draws=3, on_epoch=lambda _: script.optimizer.param_groups[0].update(lr=5 / records.count))
+
+
+@slow
+def test_a_change_within_an_epoch_of_what_set_epoch_stores_is_refused() -> None:
+    records = Paced()
+    with refused("Paced.epoch. after step 2.*already prefetched"):
+        Script().fit(data=DataLoader(records, 16), epochs=1, on_step=lambda _: records.set_epoch(3), on_step_every=2)
+
+
+@slow
+def test_a_sampler_may_change_beside_persistent_workers() -> None:
+    def loader() -> DataLoader[Any]:
+        return DataLoader(TensorDataset(X, Y), 16, sampler=order, num_workers=1, persistent_workers=True)
+
+    order, got, want = list(range(64)), Script(), Script()
+    got.fit(data=loader(), epochs=2, on_epoch=lambda _: order.reverse())
+
+    order = list(range(64))
+    own = loader()
+    for _ in range(2):
+        for batch in own:
+            want.optimizer.zero_grad()
+            want.loss(batch).backward()
+            want.optimizer.step()
+        order.reverse()
     torch.testing.assert_close(got.module.weight, want.module.weight, atol=1e-5, rtol=0)

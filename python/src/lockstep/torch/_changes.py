@@ -1,7 +1,8 @@
 """Finds what a callback has changed of a training. A job keeps the data, the loss and the recipe of its start.
 
 The rule is to compare before and after: tensors and settings by value, the loss by its trace, and the data by a few records.
-Any difference makes a further job, so a false alarm costs only time.
+If a callback has changed a variable that the reading code uses, equal records prove nothing. Fixed data are then compared in full,
+and all other data count as changed. Any difference makes a further job, so a false alarm costs only time.
 
 Streams, and loaders with their own batch_sampler, set_epoch or memory, cannot be read again. If such a loader has read ahead, a
 change of its settings stops the training.
@@ -17,17 +18,18 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from torch import Tensor, nn
-from torch.utils.data import DataLoader
+from torch.utils.data import DataLoader, Dataset
 
 from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._modes import following_modes, in_modes, modes_of
-from lockstep.torch._capture._variables import ABSENT, ELEMENTS, Elements, Snapshot, Variable, same
+from lockstep.torch._capture._variables import ABSENT, ELEMENTS, SHARED_NUMBERS, Elements, Snapshot, Variable, same
 from lockstep.torch._capture._wrappers import replaced
+from lockstep.torch._feed import _seeds
 from lockstep.torch._feed._layout import checksum
 from lockstep.torch._feed._memory import first_setting, is_of_set_epoch
 from lockstep.torch._feed._probe import can_probe, probe
-from lockstep.torch._feed._seeds import parts_of
+from lockstep.torch._feed._seeds import parts_of, variables_of
 from lockstep.torch._job import Job
 from lockstep.torch._private import has_hooks, version
 from lockstep.torch._recipe._schedule import state_of
@@ -65,10 +67,10 @@ class Change:
 class Monitor:
     """Serves a written job. arguments has those of fit that a callback may replace, by their names.
 
-    has_other_records reads all fixed data again, and compares them. resets_modes says that the loop calls train() before each step.
+    has_other_records is that of the Course. resets_modes says that the loop calls train() before each step.
     """
 
-    def __init__(self, job: Job, arguments: Mapping[str, Any], has_other_records: Callable[[], bool], *, resets_modes: bool) -> None:
+    def __init__(self, job: Job, arguments: Mapping[str, Any], has_other_records: Callable[[], bool | None], *, resets_modes: bool) -> None:
         self._has_other_records, self._resets_modes = has_other_records, resets_modes
         self._job, self._data, self._arguments = job, job.data.loader, arguments
         self._orders: list[tuple[list[Any], list[Any]]] = []  # the lists of data that the job shuffles, each with a copy
@@ -96,7 +98,7 @@ class Monitor:
         return self._records is not None and (now := self._probe()) not in (None, self._records) and now == self._probe()
 
     @contextmanager
-    def watching(self, snapshot: Snapshot, step: int, *, read_ahead: bool, goes_on: bool, thorough: bool) -> Iterator[Change]:
+    def watching(self, snapshot: Snapshot, step: int, position: int, *, read_ahead: bool, goes_on: bool, thorough: bool) -> Iterator[Change]:
         """Surround the callback after a step. read_ahead means that the job has later batches, and goes_on that it has further steps.
 
         Unless thorough, the loss and the records are compared only if the callback has changed something that they may read.
@@ -124,7 +126,7 @@ class Monitor:
         self._warn_of_hooks()
         kinds = {variable.kind for variable in change.variables}
         if thorough or change.what or "data" in kinds:
-            self._compare_data(change, read_ahead=read_ahead)
+            self._compare_data(change, position, read_ahead=read_ahead)
 
         if self._resets_modes:
             modes = self._job.modes | {m: mode for m, mode in _modes_after_train(module).items() if mode != reset.get(m)}
@@ -224,8 +226,8 @@ class Monitor:
         change.of_recipe |= bool(change.replaced.keys() & {"optimizer", "scheduler"})
         change.of_network |= bool(change.replaced.keys() & {"optimizer", "loss"})
 
-    def _compare_data(self, change: Change, *, read_ahead: bool) -> None:
-        own = [x for x in change.variables if x.kind == "data" and not (type(x.new) is int and is_of_set_epoch(x))]
+    def _compare_data(self, change: Change, position: int, *, read_ahead: bool) -> None:
+        own = self._without_set_epoch(change, position)
         public = [variable.name for variable in own if variable.is_public()]
         change.of_loader = bool(own) and not read_ahead
         change.of_data = "data" in change.replaced
@@ -237,12 +239,33 @@ class Monitor:
             change.of_data = True
         elif read_ahead and self._records is None and own:
             self._check_prefetched(change, own)
-        elif read_ahead and (self.has_other_data() or self._has_edits([x for x in own if x.is_public() and self._is_edit(x)])):
+        elif read_ahead and (self.has_other_data() or self._has_edits([x for x in own if not self._is_shuffle(x)])):
             public = [name for name in public if name != "list"]  # of batches
             change.what.append(f"the training data ({_some(public)})" if public else "the training data")
             change.of_data = True
         if change.of_data:
             change.doubt = _EVALUATION
+
+    def _without_set_epoch(self, change: Change, position: int) -> list[Variable]:
+        """Return the changed variables of the data, except for those that fit's own next call of set_epoch overwrites in time.
+
+        If that call would replace a dataset's new value with another, the change gets an obstacle.
+        """
+        data, changed = self._job.data, [x for x in change.variables if x.kind == "data"]
+        passes, within = divmod(position, (data.preview and data.preview.pass_steps()) or data.whole_epoch())
+
+        # Within a pass, a dataset uses the new value at once, whereas a sampler has already chosen its order.
+        overwritten = [x for x in changed if data.batched and is_of_set_epoch(x) and not (within and isinstance(x.owner, Dataset))]
+        for x in overwritten:
+            if data.preview and isinstance(x.owner, Dataset) and isinstance(x.new, int | float | str):
+                epoch = data.preview.stream.first_epochs.get(id(x.owner), 0) + passes
+                if (value := _after_set_epoch(x, epoch)) != x.new and not change.obstacle:
+                    change.what.append(f"the training data ({x.name})")
+                    change.obstacle = (
+                        f"fit calls set_epoch({epoch}) before the next epoch, which would replace {x.new!r} with {value!r}. Let "
+                        "only set_epoch assign that variable, or give that method another name"
+                    )
+        return [x for x in changed if not any(x is other for other in overwritten)]
 
     def refuse_data(self, change: Change, obstacle: str) -> None:
         """Give a change an obstacle if it has affected the records. What reading itself writes may be a cache that an evaluation shares."""
@@ -258,10 +281,14 @@ class Monitor:
 
     def check_workers(self, change: Change, *, ends_epoch: bool) -> None:
         """Refuse to read changed data again if the loader's workers would have kept their copies of the dataset."""
-        loader, own = self._data, [x for x in change.variables if x.kind == "data"]
+        loader = self._data
         has_copies = isinstance(loader, DataLoader) and loader.num_workers and (loader.persistent_workers or not ends_epoch)
-        is_shared = any(isinstance(x.owner, Tensor) and x.owner.is_shared() for x in own)
-        if change.of_data and own and has_copies and not is_shared and "data" not in change.replaced and self.has_other_data():
+        if not (has_copies and change.of_data) or "data" in change.replaced:
+            return
+
+        copied = set(map(id, variables_of([loader.dataset, loader.collate_fn]).objects.values()))  # the sampler runs in this process
+        own = [x for x in change.variables if id(x.owner) in copied and not _is_shared(x.owner)]
+        if any(map(_is_edit, own)) or self._first_setting(own):
             change.obstacle = change.obstacle or (
                 "in your own loop, the running workers of the DataLoader would not see it, because they have copies of the "
                 "dataset. Make the change at the end of an epoch, and do not use persistent_workers"
@@ -287,15 +314,15 @@ class Monitor:
         snapshot = Snapshot({"data": {"loader": self._data}}, without=self._job.step.modules())  # a collate_fn may lead to the module
         return first_setting(variables, snapshot)
 
-    def _has_edits(self, edits: list[Variable]) -> bool:
-        """Report whether some variables may have changed records that the probe does not read. Fed records cannot be compared."""
-        return bool(edits) and (self._first_setting(edits) is not None if self._job.data.preview else self._has_other_records())
+    def _has_edits(self, variables: list[Variable]) -> bool:
+        """Report whether some variables may have changed records that the probe does not read."""
+        has_setting = bool(variables and self._first_setting(variables))
+        differs = self._has_other_records() if has_setting or any(map(_is_edit, variables)) else False
+        return has_setting if differs is None else differs
 
-    def _is_edit(self, variable: Variable) -> bool:
-        """Report whether a variable may have changed a few records, unlike a setting or a list that is only shuffled."""
-        if any(variable.owner is items for items, _ in self._orders):
-            return sorted(map(id, variable.old)) != sorted(map(id, variable.new))
-        return variable.key is ELEMENTS or isinstance(variable.owner, dict) or hasattr(variable.new, "shape")
+    def _is_shuffle(self, variable: Variable) -> bool:
+        """Report whether a change has only reordered a list that the job shuffles anyway."""
+        return any(variable.owner is items for items, _ in self._orders) and sorted(map(id, variable.old)) == sorted(map(id, variable.new))
 
     def _follow_modes(self, modes: dict[nn.Module, bool], left: Mapping[nn.Module, bool]) -> list[str]:
         """Give the job the modes that a loop would now have, and describe those that differ. left are those after the callback."""
@@ -366,6 +393,28 @@ class Monitor:
                     items[:] = first
             return probe(self._data) if self._can_probe else None
         return None
+
+
+def _after_set_epoch(variable: Variable, epoch: int) -> object:
+    """Return the value that the owner's set_epoch gives a variable, and undo that call."""
+    before, restore = variables_of([variable.owner]), _seeds.snapshot(variable.owner)
+    try:
+        variable.owner.set_epoch(epoch)
+        return variable.get()
+    finally:
+        for changed in before.changes():
+            changed.undo()
+        restore()
+
+
+def _is_edit(variable: Variable) -> bool:
+    """Report whether a variable is a container or an array, whose items may be records."""
+    return variable.is_public() and (variable.key is ELEMENTS or isinstance(variable.owner, dict) or hasattr(variable.new, "shape"))
+
+
+def _is_shared(x: Any) -> bool:
+    """Report whether an object is in memory that the workers of a loader share with the script."""
+    return x.is_shared() if isinstance(x, Tensor) else isinstance(x, SHARED_NUMBERS)
 
 
 def _modes_after_train(module: nn.Module) -> dict[nn.Module, bool]:

@@ -311,15 +311,17 @@ class Course:
             restore_own()
         data.continue_at(position, far=False, start=start)
 
-    def has_other_records(self) -> bool:
-        """Read fixed data again, and report whether they differ from the job's. Random ones show nothing."""
+    def has_other_records(self) -> bool | None:
+        """Read fixed data again, and report whether they differ from the job's or have become random. Return None for other data."""
         data = self._data
-        if data.batched and data.indices is None:
-            return False
+        if data.preview or (data.batched and data.indices is None and not isinstance(data.loader, list | tuple)):
+            return None
 
         with scratch() as folder, seeded(parts_of(data.loader)), ExitStack() as undo:
             undo.callback(own_snapshot(parts_of(data.loader)))
             again = Splits(Path(folder), replace(self.training, draws=1))
+            if (again.batched, again.indices is None) != (data.batched, data.indices is None):
+                return True
             if data.is_permuted:
                 again.permute()
             return again.checksum() != data.checksum()

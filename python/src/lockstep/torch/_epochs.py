@@ -237,7 +237,7 @@ class Epochs:
 
         follower, failure, loss = own.follower, None, epoch.metrics.get("train_loss")
         read_ahead = not self._preview or self._preview.stream.is_past(position)
-        with self._monitor.watching(relay.snapshot(), step, read_ahead=read_ahead, goes_on=not is_last, thorough=thorough) as change:
+        with self._monitor.watching(relay.snapshot(), step, position, read_ahead=read_ahead, goes_on=not is_last, thorough=thorough) as change:
             try:
                 _call_all(callbacks, epoch)
             except BaseException as error:

@@ -25,8 +25,10 @@ from lockstep.torch._capture._wrappers import unwrapped
 from lockstep.torch._changes import Change
 from lockstep.torch._course import Course, Cursor
 from lockstep.torch._epochs import Callback, Callbacks, Epochs, callbacks_of
+from lockstep.torch._feed import _spent
 from lockstep.torch._feed._feeding import Feeding
 from lockstep.torch._feed._loader import Data
+from lockstep.torch._feed._memory import used_by
 from lockstep.torch._feed._seeds import snapshot
 from lockstep.torch._interruption import explained
 from lockstep.torch._job import JOB_FILE, Job
@@ -128,14 +130,16 @@ def fit(
     of_trainer = flags.pop("_training", {})  # the fields of Training that only a trainer sets
     training = Training(module, splits, *recipe, draws, overrides or {}, flags, progress, precision, **of_trainer)
     training.own_schedulers = callbacks.schedulers_of(optimizer) if scheduler is None and training.modes is None else ()
-    restore = snapshot(*training.splits.values())
-    try:
-        with ExitStack() as loading, scratch() as folder, ExitStack() as exits:
-            feeding = Feeding(cluster, exits, has_callbacks=bool(callbacks.on_epoch or callbacks.on_step))
-            return _train(Path(folder), training, feeding, callbacks, out, trainer_loading or loading)
-    except BaseException:
-        restore()  # the same call then draws the same data, and finds its checkpoint
-        raise
+    _spent.check(data)
+    with used_by(module, loss, step, callbacks.roots):
+        restore = snapshot(*training.splits.values())
+        try:
+            with ExitStack() as loading, scratch() as folder, ExitStack() as exits:
+                feeding = Feeding(cluster, exits, has_callbacks=bool(callbacks.on_epoch or callbacks.on_step))
+                return _train(Path(folder), training, feeding, callbacks, out, trainer_loading or loading)
+        except BaseException:
+            restore()  # the same call then draws the same data, and finds its checkpoint
+            raise
 
 
 def _train(folder: Path, training: Training, feeding: Feeding, callbacks: Callbacks, out: StrPath | None, loading: ExitStack) -> Model:
@@ -221,6 +225,8 @@ def _run(relay: Relay, epochs: Epochs, bar: Any, cluster: Client | str | None, o
         relay.hand_over(Change())
     elif feeder and not (epochs.handed_over or flags.get("unfinished")):
         feeder.finish(steps)
+    elif not (epochs.handed_over or flags.get("unfinished") or job.schedule.plan) and course.left(position, steps) > 0:
+        _spent.mark(job.data.affected)
     return model, not (goes_on or epochs.handed_over)
 
 

@@ -97,6 +97,15 @@ class Source:
                     uses.add(node)
         return {keys[use] for use in uses} if uses <= keys.keys() else set()
 
+    def used_by(self, codes: Iterable[CodeType], shared: Collection[CodeType]) -> set[str]:
+        """Return the names that some further functions read outside of logging calls. Those of shared count only if they do not run."""
+        called, names = self._called(None), set[str]()
+        for code in codes:
+            for function in self._definitions(code):
+                if code not in shared or function not in called:
+                    names.update(_used(function))
+        return names - {""}
+
     def _called(self, entry: _Function | None) -> list[_Function]:
         """Return entry, the functions that are known to run, and those that any of them names."""
         functions = [function for file in self._files for function in self._functions(file)]
@@ -269,6 +278,22 @@ def _name(node: ast.AST) -> str:
         case ast.Call(func=ast.Name(id="getattr"), args=[_, ast.Constant(value=str(name)), *_]):
             return f".{name}"
     return ""
+
+
+def _used(node: ast.AST) -> Iterator[str]:
+    """Yield the names whose values a node reads, except in the arguments of a logging call."""
+    parts = list(ast.iter_child_nodes(node))
+    match node:
+        case ast.Expr(value=ast.Call(func=function)) if _LOGGING.fullmatch(_name(function).lstrip(".")):
+            return
+        case ast.Call(func=ast.Attribute(value=owner)):
+            parts[0] = owner  # a method is not a variable
+        case ast.Name(ctx=ast.Load()) | ast.Attribute(ctx=ast.Load()):
+            yield _name(node)
+
+    yield _name(node) if isinstance(node, ast.Call) else ""  # getattr
+    for part in parts:
+        yield from _used(part)
 
 
 def _targets(node: ast.AST) -> Iterator[str]:

@@ -1,5 +1,6 @@
 """Finds the Python variables that the user's objects lead to, tells which have changed, and sets them."""
 
+import ctypes
 import dis
 import inspect
 import operator
@@ -23,6 +24,10 @@ from lockstep.torch._private import is_traced, version
 ELEMENTS = ...  # the key of all elements of a list, a set or an array
 ABSENT = NotImplemented  # the value of a variable that does not exist
 GENERATORS = (random.Random, np.random.RandomState, np.random.Generator)
+SHARED_NUMBERS = (  # what a multiprocessing.Value holds
+    *(ctypes.c_bool, ctypes.c_byte, ctypes.c_short, ctypes.c_int, ctypes.c_uint, ctypes.c_long, ctypes.c_ulong, ctypes.c_longlong),
+    *(ctypes.c_float, ctypes.c_double),
+)
 LIGHTNING = ("lightning", "pytorch_lightning")  # packages
 
 _DEPTH = 7  # references that the search follows in a row
@@ -144,6 +149,8 @@ def contents(x: Any) -> dict[Any, Any]:
         return {ELEMENTS: tuple(x)}
     if issubclass(kind, dict):
         return dict(x.items())
+    if issubclass(kind, SHARED_NUMBERS):
+        return {"value": x.value}
     if kind is FunctionType:
         return _of_function(x) if not x.__code__.co_filename.startswith(LIBRARIES) or hasattr(x, "__wrapped__") else {}
     if kind is partial:
@@ -265,7 +272,7 @@ def _assign(x: Any, key: Any, value: Any) -> None:
         setattr(x, key, value)
         if value is ABSENT:
             delattr(x, key)
-    elif inspect.isfunction(x) and key in ("__defaults__", "__kwdefaults__"):
+    elif isinstance(x, SHARED_NUMBERS) or (inspect.isfunction(x) and key in ("__defaults__", "__kwdefaults__")):
         setattr(x, key, value)
     elif inspect.isfunction(x) and key in x.__code__.co_freevars:
         (x.__closure__ or ())[x.__code__.co_freevars.index(key)].cell_contents = None if value is ABSENT else value

@@ -37,7 +37,7 @@ class Bookmarks:
     """The marks of one training. Nothing is stored before open, or for a loader that has other state than its generators."""
 
     def __init__(self, loader: Any) -> None:
-        self.usable = _restartable(loader)  # so reading it again changes no later batch
+        self.usable = is_restartable(loader)  # so reading it again changes no later batch
         self.distrusts_earlier = False  # the marks of earlier calls may be for other data, so open deletes them
         self._folder: Path | None = None
         self._first: Mark | None = None
@@ -101,7 +101,7 @@ class Bookmarks:
             shutil.rmtree(self._folder, ignore_errors=True)
 
 
-def _restartable(loader: Any) -> bool:
+def is_restartable(loader: Any) -> bool:
     """Report whether a pass seems to depend only on its number and on the generators."""
     if type(loader) is not DataLoader or type(loader.batch_sampler) is not BatchSampler or isinstance(loader.dataset, IterableDataset):
         return False

@@ -124,6 +124,7 @@ class Feeder:
         if position >= self._preview.total_steps():
             return
 
+        self._preview.end_early(position)
         start = self._stream.start_of(position) if self._supervised and not position % self._per_epoch else None
         if start and start[0] == position:  # a callback has stopped the job between two passes, so a further call goes on as a loop would
             self._stream.abandon(start[2])

@@ -17,14 +17,14 @@ from collections.abc import Callable, Iterator
 from typing import IO, Any
 
 from torch import Tensor
-from torch.utils.data import DataLoader, IterableDataset
 
 from lockstep._errors import InvalidJob
-from lockstep.torch._capture._variables import Variable
+from lockstep.torch._capture._variables import Variable, is_installed
+from lockstep.torch._feed import _spent
 from lockstep.torch._feed._arrays import IGNORED, stored
 from lockstep.torch._feed._joining import Joining
 from lockstep.torch._feed._memory import Memory, is_of_set_epoch
-from lockstep.torch._feed._seeds import own_snapshot, variables_of
+from lockstep.torch._feed._seeds import own_snapshot, own_state_reader, parts_of, variables_of
 from lockstep.torch._feed._stream import Start, Stream, records_of
 from lockstep.torch._training import Training
 
@@ -41,8 +41,9 @@ class Preview:
     def __init__(self, stream: Stream, training: Training, file: IO[bytes], *, has_callbacks: bool) -> None:
         self.stream = stream
         self._training, self._file, self._has_callbacks = training, file, has_callbacks
-        self.is_stateful = False  # the call has callbacks, and reading ahead has changed the memory of the loader
+        self.is_stateful = False  # the call has callbacks, and reading ahead has changed the loader's memory or its own generators
         self.written: list[Variable] = []  # by that reading
+        self._affected: list[object] = []  # as _spent.affected returns them
         self._discarded = 0  # steps
         self.job_start = 0  # the first step of the present job
         self._start = 0  # the first step in the file
@@ -71,16 +72,26 @@ class Preview:
     def read(self) -> Iterator[tuple[list[Tensor], bool]]:
         """Yield the pieces of the steps, and whether each belongs to the sample: the first, and those that show something new."""
         loader = self.stream.source.loader
-        watched = [loader] if self._has_callbacks else []
+        watched = [loader] if self._has_callbacks or self._training.stateful_override() else []  # early_stop may also end the training
         restore, memory = own_snapshot(watched), Memory(variables_of(watched))
+
+        # A callback may seed a generator of the data. A library's stream is not rewound for that, because it may have other state.
+        is_foreign = _spent.is_stream(loader) and all(is_installed(type(x)) for x in parts_of(getattr(loader, "loader", loader)))
+        read_state = own_state_reader([] if is_foreign else watched)
+        state = read_state()
         yield from self._read(self._enough)
 
-        self.is_stateful = memory.has_changed()
+        self.is_stateful = self._has_callbacks and (memory.has_changed() or read_state() != state)
         self.written = [x for x in memory.changes() if not is_of_set_epoch(x)]
-        is_stream = not isinstance(loader, DataLoader) or isinstance(loader.dataset, IterableDataset)
-        if self.is_stateful and not isinstance(loader, Iterator) and memory.can_restore(is_stream=is_stream):
+        self._affected = _spent.affected(loader, memory)
+        if self.is_stateful and not isinstance(loader, Iterator) and memory.can_restore(is_stream=_spent.is_stream(loader)):
             self.stream.rewind(restore)
             self._discarded, self._offsets = len(self), []
+
+    def end_early(self, step: int) -> None:
+        """Note that the training has ended before a step, so that no further call trains on data that were read too far."""
+        if self.stream.is_past(step):
+            _spent.mark(self._affected)
 
     def continue_at(self, step: int, *, far: bool, start: Start | None) -> Iterator[tuple[list[Tensor], bool]]:
         """Like read, for a job that begins at a step. Unless far, it reads only that one. start replaces the steps that were read."""

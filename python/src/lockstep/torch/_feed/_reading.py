@@ -23,13 +23,14 @@ from lockstep._errors import InvalidJob
 from lockstep._progress import bar
 from lockstep._scratch import scratch
 from lockstep._warnings import warn
-from lockstep.torch._feed import _loader
+from lockstep.torch._feed import _loader, _spent
 from lockstep.torch._feed._arrays import IGNORED, Arrays, files_checksum
 from lockstep.torch._feed._feeding import Feeding
 from lockstep.torch._feed._layout import Layout, checksums, describe
 from lockstep.torch._feed._loader import Source
+from lockstep.torch._feed._memory import Memory
 from lockstep.torch._feed._preview import Preview
-from lockstep.torch._feed._seeds import snapshot
+from lockstep.torch._feed._seeds import snapshot, variables_of
 from lockstep.torch._feed._stream import Start, Stream
 from lockstep.torch._recipe._schedule import plain_optimizer
 from lockstep.torch._recipe._settings import with_constant_settings
@@ -69,6 +70,7 @@ class Splits:
         self.narrowest: dict[str, list[list[Tensor]]] = {}  # by split and tensor, the batch to which the job adds most padding
         self.job_start = 0  # the first step of the present job, in a training on these data
         self.is_permuted = False
+        self.affected: list[object] = []  # by writing epochs ahead, as _spent.affected returns them
         self.partial = False  # the steps end within the first epoch, whose rest is not read
         self.batched = _loader.has_batches(training.splits["train"], in_lists=training.batch_size is None)
         self._lists_have_batches = self.batched
@@ -233,7 +235,15 @@ class Splits:
         elif feeding:
             self._feed(source, feeding)
             return
+
+        memory = Memory(variables_of([self.loader] if feeding else []))
         self._draw(_loader.continued(source) if self._training.steps_per_epoch else source)
+        self.affected = _spent.affected(self.loader, memory)
+        if feeding and feeding.has_callbacks and self.affected and (counter := memory.used_counter()):
+            raise InvalidJob(
+                f"data: a callback uses {counter.identifier().lstrip('.')}, which reading the data changes. It would find the value "
+                f"from the end of the training, because {obstacle} makes fit read all epochs in advance; remove {obstacle}"
+            )
 
     def _read_fixed(self, source: Source) -> None:
         assert source.once

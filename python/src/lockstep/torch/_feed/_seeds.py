@@ -15,7 +15,7 @@ from torch import Tensor, nn
 from torch.utils.data import ConcatDataset, DataLoader
 
 from lockstep.torch._capture._variables import GENERATORS, Snapshot
-from lockstep.torch._feed._memory import Memory, check_cache
+from lockstep.torch._feed._memory import Memory, check_cache, supply_refusal
 from lockstep.torch._private import reseed_quietly
 
 State = list[Any]  # of Generators. It survives JSON, with lists for its arrays
@@ -64,8 +64,15 @@ def global_state() -> bytes:
 
 def state_reader(owners: Iterable[object]) -> Callable[[], bytes]:
     """Return a function like global_state, which also covers all generators that some objects lead to."""
-    found = _generators_in(variables_of(owners))
-    return lambda: global_state() + pickle.dumps([x.get_state().numpy() if isinstance(x, torch.Generator) else x for x in found])
+    read_own = own_state_reader(owners)
+    return lambda: global_state() + read_own()
+
+
+def own_state_reader(owners: Iterable[object]) -> Callable[[], bytes]:
+    """Like state_reader, but without the global generators."""
+    shared = (torch.default_generator, getattr(random.random, "__self__", None), getattr(np.random.rand, "__self__", None))
+    found = [x for x in _generators_in(variables_of(owners)) if x not in shared]
+    return lambda: pickle.dumps([x.get_state().numpy() if isinstance(x, torch.Generator) else x for x in found])
 
 
 def own_snapshot(owners: Iterable[object]) -> Callable[[], bool]:
@@ -160,9 +167,11 @@ def snapshot(*loaders: object) -> Callable[[], bool]:
 
 def without_trace[T](loader: object, read: Callable[[], T]) -> T:
     """Return the result of a test read of a loader, and undo its effects. Raise InvalidJob if it would change later batches."""
-    restore = snapshot(loader)
+    restore, memory = snapshot(loader), Memory(variables_of([loader]))
     try:
         result = read()
+        if queue := memory.changed_queue():
+            raise supply_refusal(queue)
         if not restore():
             check_cache(Memory(variables_of([loader])), read)
         return result

@@ -39,6 +39,7 @@ class Stream:
         self._full_size = size or getattr(source.loader, "batch_size", None) or 0
 
         parts = parts_of(source.loader)
+        self.first_epochs = {id(x): x.epoch for x in parts if isinstance(getattr(x, "epoch", None), int)}  # from which set_epoch counts
         self._generators = Generators(parts)
         self.bookmarks = Bookmarks(source.loader)
         self.state = self._generators.get()  # of the loader's generators, which the script gets back in close

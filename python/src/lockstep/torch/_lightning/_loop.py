@@ -27,8 +27,8 @@ from lockstep.torch._capture._modes import modes_of
 from lockstep.torch._capture._variables import LIGHTNING
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._epochs import Callbacks, Epoch
-from lockstep.torch._feed._memory import Memory
-from lockstep.torch._feed._seeds import variables_of, without_trace
+from lockstep.torch._feed._memory import Memory, may_seek, supply_refusal, used_by
+from lockstep.torch._feed._seeds import parts_of, variables_of, without_trace
 from lockstep.torch._lightning import _review
 from lockstep.torch._lightning._replay import Replay
 from lockstep.torch._lightning._review import UNACCUMULATED
@@ -64,7 +64,12 @@ def train(trainer: Any, arguments: list[Any], fit: Callable[..., Model], options
     if options.get("progress") is None and trainer.progress_bar_callback is None:  # as with enable_progress_bar=False
         options["progress"] = False
     loop = _Loop(trainer, fit, options)
-    with replaced(trainer, "_run_stage", loop.run_stage), replaced(trainer.fit_loop, "setup_data", loop.set_up_data), for_trainer(lightning=True):
+    with (
+        replaced(trainer, "_run_stage", loop.run_stage),
+        replaced(trainer.fit_loop, "setup_data", loop.set_up_data),
+        for_trainer(lightning=True),
+        used_by(*arguments[:1], named.get("model"), trainer.callbacks),
+    ):
         trainer.fit(*arguments, **named)
     if loop.model is None:
         warn("the Trainer has no step left to train, so no job has run; raise max_epochs or max_steps to train further")
@@ -120,8 +125,7 @@ class _Loop:
 
         trainer.fit_loop._data_fetcher.teardown()  # Lightning has begun to read the loader, which may have started processes
         trainer.fit_loop._data_fetcher = None
-        samples = without_trace(self._loader, lambda: [copy.deepcopy(batch) for batch in islice(self._loader, _SAMPLES)])
-        if not samples:
+        if not (samples := _samples_of(self._loader)):
             raise InvalidJob("the training loader has no batches; check the dataset, and the loader's drop_last")
 
         self._sample = samples[0]
@@ -301,6 +305,22 @@ def _loader_of(trainer: Any) -> tuple[Any, tuple[int, int]]:
     is_whole = loader is combined.flattened[0] and trainer.num_training_batches == (length(loader) or math.inf)
     is_whole &= not (length(loader) and _assigns_at_end(getattr(loader, "dataset", None)))
     return loader if is_whole else _Limited(combined, trainer.num_training_batches), (size, last)
+
+
+def _samples_of(loader: Any) -> list[Any]:
+    """Return the first batches, and leave the loader as it was. Refuse a stream that would lose them."""
+    parts = parts_of(loader)
+    is_local_stream = any(isinstance(x, IterableDataset) for x in parts) and not any(getattr(x, "num_workers", 0) for x in parts)
+    variables = variables_of([loader] if is_local_stream else [])
+    memory = Memory(variables)
+
+    def read() -> list[Any]:
+        samples = [copy.deepcopy(batch) for batch in islice(loader, _SAMPLES)]
+        if (supplies := memory.supplies()) and not may_seek(variables):
+            raise supply_refusal(supplies[0])
+        return samples
+
+    return without_trace(loader, read)
 
 
 def _assigns_at_end(dataset: Any) -> bool:

@@ -25,6 +25,7 @@ from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._compare._step import ReadsPadding
 from lockstep.torch._course import Cursor
 from lockstep.torch._epochs import Callbacks, Epoch
+from lockstep.torch._feed._memory import used_by
 from lockstep.torch._feed._seeds import Generators
 from lockstep.torch._interruption import qualified
 from lockstep.torch._job import job_name
@@ -77,6 +78,7 @@ def train(trainer: Any, fit: Callable[..., Model], callbacks: Callbacks, options
     with ExitStack() as loading, ExitStack() as stack:  # the result waits until the Trainer has evaluated and saved it
         loop = _Loop(trainer, fit, callbacks, options, loading)
         stack.enter_context(for_trainer())
+        stack.enter_context(used_by(trainer.model, trainer, trainer.callback_handler.callbacks, callbacks.roots))
         for name in loop.switched_off:
             stack.enter_context(replaced(trainer.args, name, False))
         stack.enter_context(replaced(trainer, "_run_epoch", loop.run))
