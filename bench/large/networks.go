@@ -50,6 +50,7 @@ func networks() []network {
 		{name: "smollm2", title: "SmolLM2-135M, LoRA", group: mainGroup, data: tokenSource(languageModel), batch: 8, step: 5700 * ms},
 
 		{name: "resnet34", title: "ResNet-34", group: secondGroup, data: photos, batch: 16, step: 2000 * ms},
+		{name: "mobilenetv3", title: "MobileNetV3-Large", group: secondGroup, data: photos, batch: 16, step: 550 * ms, dropout: true},
 		{name: "efficientnet", title: "EfficientNet-B0", group: secondGroup, data: photos, batch: 16, step: 1000 * ms, dropout: true},
 		{name: "densenet121", title: "DenseNet-121", group: secondGroup, data: photos, batch: 16, step: 2800 * ms},
 		{name: "gpt256", title: "GPT 4 x 768, 256 tokens", group: secondGroup, data: characterSource(256), batch: 8, step: 3400 * ms},

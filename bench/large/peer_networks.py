@@ -215,6 +215,7 @@ TASKS: dict[str, Callable[[Path], Task]] = {
     "regnet": partial(convolutional, "regnet_x_400mf"),
     "densenet121": partial(convolutional, "densenet121"),
     "mobilenetv2": partial(convolutional, "mobilenet_v2"),
+    "mobilenetv3": partial(convolutional, "mobilenet_v3_large"),
     "efficientnet": partial(convolutional, "efficientnet_b0"),
     "convnext": partial(convolutional, "convnext_tiny"),
     "unet": unet,
