@@ -18,6 +18,7 @@ type fixedSums struct {
 	digits int     // digits is the number of digits per sum.
 	base   float64 // base is the radix of the digits, a power of two.
 	limit  float64 // limit is an exclusive upper bound on the magnitude of every added number.
+	scale  float64 // scale is 1 / (2 limit).
 }
 
 const (
@@ -51,7 +52,7 @@ func newFixedSums(memory []int32, n, lanes int, limit float64) (fixedSums, bool)
 	}
 	digits, width := fixedDigits(lanes)
 	clear(memory[:size])
-	return fixedSums{words: memory[:size], digits: digits, base: math.Ldexp(1, width), limit: limit}, true
+	return fixedSums{words: memory[:size], digits: digits, base: math.Ldexp(1, width), limit: limit, scale: 0.5 / limit}, true
 }
 
 // fixedSums returns zeroed fixed-point sums for the layer. They reuse the buffer of sharedWords. It returns false if
@@ -74,13 +75,14 @@ func (s *fixedSums) add(i int, x float64) {
 		atomic.StoreInt32(&s.words[1], 1)
 		return
 	}
-	x /= 2 * s.limit
+	x *= s.scale
 	digits := s.words[fixedHeader+i*s.digits:][:s.digits]
 	for k := range digits {
 		x = float64(x * s.base)
-		digit := math.RoundToEven(x)
-		digits[k] += int32(digit)
-		x -= digit
+		// The sum has no bits left for a fraction, so its low bits hold x rounded to an integer, with ties to even.
+		rounded := x + 0x1.8p52
+		digits[k] += int32(math.Float64bits(rounded))
+		x -= rounded - 0x1.8p52
 	}
 }
 
