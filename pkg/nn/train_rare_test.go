@@ -152,10 +152,16 @@ func TestRareTokensAreUnbiased(t *testing.T) {
 // rare and frequent tokens share blocks. A token follows itself in three records of four.
 type zipfJob struct{ tokens, dim, steps, seeds int }
 
-// rareLoss returns the loss of the trained model on the rarer half of the tokens.
+// rareLoss returns the loss of the trained model on the rarer half of the tokens, with gradients of the given bits.
 func (j zipfJob) rareLoss(t *testing.T, bits int, seed uint64) float64 {
 	spec, in := nextToken(j.tokens, j.dim)
-	spec.Optimizer, spec.GradientBits, spec.Seed, spec.StepsPerEpoch, spec.Metrics = makeNode("adam", "lr", 0.01), bits, seed, j.steps, nil
+	spec.GradientBits = bits
+	return j.rareLossOf(t, spec, in, 16, seed)
+}
+
+// rareLossOf is like rareLoss for any network of four lanes, each of which has the given number of tokens.
+func (j zipfJob) rareLossOf(t *testing.T, spec Spec, in Input, lane int, seed uint64) float64 {
+	spec.Optimizer, spec.Seed, spec.StepsPerEpoch, spec.Metrics = makeNode("adam", "lr", 0.01), seed, j.steps, nil
 	tr, rng := newTrainer(t, mustPlan(t, spec, in), j.tokens/2, 4), rand.New(rand.NewPCG(seed, 1))
 	loss := func(b *Batch) float64 {
 		o, _, err := step([]*Trainer{tr}, []*Batch{b})
@@ -164,7 +170,7 @@ func (j zipfJob) rareLoss(t *testing.T, bits int, seed uint64) float64 {
 		}
 		return o.Loss
 	}
-	ids, zipf, b := rng.Perm(j.tokens), rand.NewZipf(rng, 1.1, 1, uint64(j.tokens-1)), makeBatch(in, 0, 16, 16, 16, 16)
+	ids, zipf, b := rng.Perm(j.tokens), rand.NewZipf(rng, 1.1, 1, uint64(j.tokens-1)), makeBatch(in, 0, lane, lane, lane, lane)
 	for b.Step = range j.steps {
 		x, y := b.Inputs[0].I32, b.Targets[0].I32
 		for i := range x {
@@ -216,6 +222,34 @@ func TestRareTokensAreLearned(t *testing.T) {
 			fmt.Printf("| %d | %d | %d | %.3f (%.3f to %.3f) | %s | %s |\n", j.tokens, j.steps, j.dim, want, slices.Min(exact), slices.Max(exact),
 				percentAbove(quantized, exact), percentAbove(coarse, exact))
 		}
+	}
+}
+
+// The gradient of a rare token's logit is tiny beside that of the true token, with which it shares a scale in int8.
+func TestRareTokensAreLearnedByAMixedOutputLayer(t *testing.T) {
+	tier.From(t, tier.All)
+	tier.Compute(t)
+	const seeds = 3
+	j := zipfJob{tokens: 4096, dim: 128, steps: 400}
+	var float32Loss, mixedLoss float64
+	for seed := range uint64(seeds) {
+		spec, in := classSpec(4, layers(l("embedding", "dim", j.dim), l("dense", "units", j.tokens))), languageInput(1, j.tokens, false)
+		float32Loss += j.rareLossOf(t, spec, in, 64, seed+1) / seeds
+
+		spec.Mixed, spec.MoreMixedLayers = true, true
+		if output := mustPlan(t, spec, in).g.Nodes[1]; !output.Mixed || !output.MixedLanes {
+			t.Fatal("the output layer does not multiply in int8")
+		}
+		mixedLoss += j.rareLossOf(t, spec, in, 64, seed+1) / seeds
+	}
+
+	guess := math.Log(float64(j.tokens))
+	t.Logf("rare tokens have the loss %.3f in int8, %.3f in float32 and %.3f by guessing", mixedLoss, float32Loss, guess)
+	if !(float32Loss < guess-0.5) {
+		t.Error("the job does not learn the rare tokens even in float32")
+	}
+	if !(mixedLoss < 1.01*float32Loss) {
+		t.Error("int8 costs the rare tokens more than 1% of their loss")
 	}
 }
 

@@ -32,6 +32,45 @@ func TestOneHashInMixedPrecision(t *testing.T) {
 	newMixedCluster(t, withoutFiles(t)).oneHash(filepath.Join(writeMixedJob(t), "job.yaml"))
 }
 
+// The output layer of the language model and the narrow dense layers of the ConvNeXt block are mixed from edition 15 on.
+func TestOneHashWithMoreMixedLayers(t *testing.T) {
+	tier.From(t, tier.All)
+	t.Parallel()
+	dir := t.TempDir()
+	noError(t, randommodel.Llama{Vocabulary: 2100, Width: 128, Inner: 160, Layers: 1, Heads: 2, KVHeads: 2, Tied: true}.Write(filepath.Join(dir, "base")))
+	hubtest.Write(t, dir, "train.txt", randommodel.Text(3000))
+	const common = "precision: mixed\nedition: 15\nsteps: 4\nglobal_batch: 32\nlanes: 8\n"
+	hubtest.Write(t, dir, "language.yaml", "name: language\nmodel: {pretrained: ./base, mode: full}\n"+
+		"data: {format: language, train: train.txt, length: 12}\n"+common)
+
+	images := unpackFrozen(t)
+	hubtest.Write(t, images, "convnext.yaml", `name: convnext
+data: {format: idx, train: {images: images.idx.gz, labels: labels.idx}}
+model:
+  - conv2d: {filters: 96, kernel: 2, stride: 2}
+  - residual: [
+      {conv2d: {filters: 96, groups: 96, kernel: 7, padding: 3}}, {reshape: [96, -1]}, transpose,
+      layer_norm, {dense: 384}, gelu, {dense: 96}, transpose, {reshape: [96, 6, 6]}]
+  - global_avg_pool
+  - dense
+loss: cross_entropy
+optimizer: adamw
+`+common)
+
+	cluster := newMixedCluster(t, withoutFiles(t))
+	for _, file := range []string{filepath.Join(dir, "language.yaml"), filepath.Join(images, "convnext.yaml")} {
+		cluster.oneHash(file)
+
+		one := trainFile(t, file, nil, "--workers", "1", "--runs", "none").WeightsSHA256
+		if eight := trainFile(t, file, nil, "--workers", "8", "--runs", "none").WeightsSHA256; eight != one {
+			t.Errorf("%s: weights %s on eight workers, but %s on one", filepath.Base(file), eight, one)
+		}
+		if older := trainFile(t, file, nil, "--workers", "1", "--runs", "none", "--set", "edition=14").WeightsSHA256; older == one {
+			t.Errorf("%s: the edition has no effect", filepath.Base(file))
+		}
+	}
+}
+
 func TestUsingAModelOfMixedPrecision(t *testing.T) {
 	tier.From(t, tier.All)
 	t.Parallel()
