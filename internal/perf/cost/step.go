@@ -64,8 +64,8 @@ const (
 	// cores in bench/results/profiles.jsonl compute about twice as fast as plans assume, so they hide only half as much.
 	certainOverlap = 0.5
 	// Setting up and ending a job takes a chain of messages, each of which waits for the previous one. startMessages is
-	// the length of that chain, and each additional worker adds startMessagesEach. Compare the rows with slow links in
-	// bench/results/scaling.jsonl.
+	// the length of that chain, and each additional worker adds startMessagesEach. Both were fitted to emulated
+	// machines with slow links.
 	startMessages, startMessagesEach = 100, 16
 	// maxHalvingBytes is the size of the longest vector that is reduced by recursive halving.
 	maxHalvingBytes = 2 << 20
