@@ -43,6 +43,33 @@ def test_a_hook_changes_the_trainer(case: str) -> None:
     assert_same(*compare(**CHANGES[case]), "val_loss")
 
 
+class Curriculum(torch.utils.data.Dataset):
+    def __init__(self) -> None:
+        self.records, self.epoch = loader().dataset, 0
+
+    def set_epoch(self, epoch: int) -> None:
+        self.epoch = epoch
+
+    def __len__(self) -> int:
+        return len(self.records)
+
+    def __getitem__(self, index: int) -> Any:
+        x, y = self.records[index]
+        return x * (1 + self.epoch), y
+
+
+@pytest.mark.parametrize("workers", [0, 1])
+def test_set_epoch_of_a_dataset_is_not_called(workers: int) -> None:
+    theirs, module = build("theirs")
+    theirs.fit(module, torch.utils.data.DataLoader(Curriculum(), 16))
+
+    trainer, ours = build("ours")
+    records = Curriculum()
+    lockstep.torch.fit(trainer, ours, torch.utils.data.DataLoader(records, 16, num_workers=workers))
+    torch.testing.assert_close(ours.state_dict(), module.state_dict(), atol=2e-5, rtol=0)
+    assert "set_epoch" not in vars(records)
+
+
 def test_a_change_within_an_epoch_keeps_the_weights() -> None:
     theirs, module = build("theirs", max_steps=9)
     theirs.fit(module, loader())

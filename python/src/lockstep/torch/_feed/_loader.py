@@ -180,12 +180,17 @@ def _is_stored(dataset: Any) -> bool:
     return all(type(x) in (TensorDataset, torch_data.Subset, torch_data.ConcatDataset, list, tuple) for x in parts_of(dataset))
 
 
+class LeftToScript(partial[Any]):
+    """Takes the place of a method set_epoch that the script's framework does not call, so that fit does not call it either."""
+
+
 def _epoch(loader: Any, epoch: int, several: bool) -> Iterator[Any]:
     """Call set_epoch as a training loop does. If the attribute epoch shows the user's value, count from that and restore it.
 
     Other objects count from 0. A single draw leaves them alone, because the user's own loop may have set them.
     """
     shown = [(part, getattr(part, "epoch", None)) for part in parts_of(loader) if hasattr(part, "set_epoch")]
+    shown = [(part, n) for part, n in shown if not isinstance(part.set_epoch, LeftToScript)]
     counting = [(part, n if isinstance(n, int) else 0) for part, n in shown if several or epoch or isinstance(n, int)]
     try:
         for part, first in counting:

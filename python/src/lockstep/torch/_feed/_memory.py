@@ -44,6 +44,11 @@ def used_by(*roots: object) -> Iterator[None]:
         _users.reset(token)
 
 
+def script_uses(name: str) -> bool:
+    """Report whether a function of the script that runs between the batches uses an attribute of this name."""
+    return any(name in code.co_names for code in _users.get())
+
+
 class Memory:
     """The memory of a loader at the time of a snapshot of its parts."""
 

@@ -9,7 +9,7 @@ import copy
 import math
 import sys
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import ExitStack, contextmanager, suppress
 from itertools import islice
 from types import SimpleNamespace
 from typing import Any
@@ -27,7 +27,8 @@ from lockstep.torch._capture._modes import modes_of
 from lockstep.torch._capture._variables import LIGHTNING
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._epochs import Callbacks, Epoch
-from lockstep.torch._feed._memory import Memory, may_seek, supply_refusal, used_by
+from lockstep.torch._feed._loader import LeftToScript
+from lockstep.torch._feed._memory import Memory, may_seek, script_uses, supply_refusal, used_by
 from lockstep.torch._feed._seeds import parts_of, variables_of, without_trace
 from lockstep.torch._lightning import _review
 from lockstep.torch._lightning._replay import Replay
@@ -137,7 +138,8 @@ class _Loop:
         self._replay = Replay(trainer, self._step, samples, sizes)
         self._replay.reach(trainer.global_step)  # a checkpoint may be from the end of an epoch
         while not self._replay.is_finished:
-            changed = self._train()
+            with _setting_epochs_of_samplers(trainer.fit_loop._combined_loader.flattened):
+                changed = self._train()
             self._rewind = _rewinder(trainer)  # the module keeps the weights of a finished call
             if changed:
                 self._follow(changed)
@@ -305,6 +307,18 @@ def _loader_of(trainer: Any) -> tuple[Any, tuple[int, int]]:
     is_whole = loader is combined.flattened[0] and trainer.num_training_batches == (length(loader) or math.inf)
     is_whole &= not (length(loader) and _assigns_at_end(getattr(loader, "dataset", None)))
     return loader if is_whole else _Limited(combined, trainer.num_training_batches), (size, last)
+
+
+@contextmanager
+def _setting_epochs_of_samplers(loaders: list[Any]) -> Iterator[None]:
+    """For a while, let fit call set_epoch only where Lightning does, which is on samplers, unless a hook makes such calls too."""
+    with ExitStack() as stack:
+        for loader in [] if script_uses("set_epoch") else loaders:
+            samplers = getattr(loader, "sampler", None), getattr(getattr(loader, "batch_sampler", None), "sampler", None)
+            for part in parts_of(loader):
+                if hasattr(type(part), "set_epoch") and hasattr(part, "__dict__") and not any(part is x for x in samplers):
+                    stack.enter_context(replaced(part, "set_epoch", LeftToScript(type(part).set_epoch, part)))
+        yield
 
 
 def _samples_of(loader: Any) -> list[Any]:
