@@ -1,8 +1,9 @@
 """fit follows hooks that change Lightning's trainer, and refuses decisions by what training_step measures."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
+import numpy as np
 import pytest
 import torch
 from test_lightning import Classifier, assert_same, build, compare, loader, pl, scheduled, torchmetrics, validation
@@ -68,6 +69,33 @@ def test_set_epoch_of_a_dataset_is_not_called(workers: int) -> None:
     lockstep.torch.fit(trainer, ours, torch.utils.data.DataLoader(records, 16, num_workers=workers))
     torch.testing.assert_close(ours.state_dict(), module.state_dict(), atol=2e-5, rtol=0)
     assert "set_epoch" not in vars(records)
+
+
+class Sampling(torch.utils.data.IterableDataset):
+    """It has no length, so Lightning prefetches a batch when it sets up the data."""
+
+    def __init__(self) -> None:
+        self.records, self.random = loader().dataset, np.random.default_rng(0)
+
+    def __iter__(self) -> Iterator[Any]:
+        for index in self.random.choice(len(self.records), 32):
+            yield self.records[index]
+
+
+def test_setting_up_a_stream_does_not_move_its_generator() -> None:
+    theirs, module = build("theirs")
+    theirs.fit(module, torch.utils.data.DataLoader(Sampling(), 16))
+
+    trainer, ours = build("ours")
+    lockstep.torch.fit(trainer, ours, torch.utils.data.DataLoader(Sampling(), 16))
+    torch.testing.assert_close(ours.state_dict(), module.state_dict(), atol=2e-5, rtol=0)
+
+
+def test_a_hook_that_lengthens_the_data_stops_the_training() -> None:
+    records = torch.utils.data.Subset(loader().dataset, list(range(32)))
+    trainer, ours = build("ours", callbacks=hook("on_train_epoch_start", lambda *_: records.indices.extend(range(16))))
+    with pytest.raises(lockstep.Error, match="number of training batches after step 2"):
+        lockstep.torch.fit(trainer, ours, torch.utils.data.DataLoader(records, 16))
 
 
 def test_a_change_within_an_epoch_keeps_the_weights() -> None:

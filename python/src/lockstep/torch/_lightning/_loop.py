@@ -29,7 +29,7 @@ from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._epochs import Callbacks, Epoch
 from lockstep.torch._feed._loader import LeftToScript
 from lockstep.torch._feed._memory import Memory, may_seek, script_uses, supply_refusal, used_by
-from lockstep.torch._feed._seeds import parts_of, variables_of, without_trace
+from lockstep.torch._feed._seeds import own_snapshot, parts_of, snapshot, variables_of, without_trace
 from lockstep.torch._lightning import _review
 from lockstep.torch._lightning._replay import Replay
 from lockstep.torch._lightning._review import UNACCUMULATED
@@ -87,17 +87,17 @@ class _Loop:
         """Leave this object empty in a pickle. If a loader holds a data module, its workers get the trainer, which holds our methods."""
 
     def set_up_data(self) -> None:
-        """Replace FitLoop.setup_data. It begins a pass over the loaders, which fit discards, so their memory must be set back."""
-        epochs, self._memory = self._trainer.fit_loop, Memory(variables_of([]))
+        """Replace FitLoop.setup_data. It begins a pass over the loaders, which fit discards, so their state must be set back."""
+        epochs, self._restore_loaders = self._trainer.fit_loop, own_snapshot([])
         with replaced(epochs, "_load_combined_loader_states", self._load_loader_states):
             type(epochs).setup_data(epochs)
-        self._memory.restore()
+        self._restore_loaders()
 
     def _load_loader_states(self) -> None:
         """Replace Lightning's last call before it begins that pass."""
         epochs = self._trainer.fit_loop
         type(epochs)._load_combined_loader_states(epochs)
-        self._memory = Memory(variables_of(epochs._combined_loader.flattened))
+        self._restore_loaders = snapshot(*epochs._combined_loader.flattened)
 
     def run_stage(self) -> None:
         """Replace Trainer._run_stage. A callback such as LearningRateFinder runs Lightning's own loop before this one."""
@@ -149,8 +149,9 @@ class _Loop:
         """Prepare a further call of fit, after a hook has changed some of the trainer's settings."""
         trainer, epochs = self._trainer, self._trainer.fit_loop
         message = f"a hook has changed the Trainer's {' and '.join(changed)} after step {trainer.global_step}"
-        if "train_dataloader" in changed or epochs.epoch_loop.batch_progress.current.ready or self._has_overread:
-            advice = in_stages() if "train_dataloader" in changed else "make the change in on_train_epoch_start or on_train_epoch_end"
+        of_data = "train_dataloader" in changed or _review.BATCHES in changed
+        if of_data or epochs.epoch_loop.batch_progress.current.ready or self._has_overread:
+            advice = in_stages() if of_data else "make the change in on_train_epoch_start or on_train_epoch_end"
             if self._has_overread:
                 advice = f"fit has prefetched later batches, and cannot set the state of the dataset back, so {in_stages()}"
             raise InvalidJob(f"{message}, but the training cannot continue with that change; {advice}. The module has the weights of that step")

@@ -18,10 +18,11 @@ from lockstep._errors import InvalidJob
 from lockstep._warnings import warn
 from lockstep.torch._capture._hooks import hook_only_logs
 from lockstep.torch._capture._variables import LIGHTNING, is_installed
-from lockstep.torch._trainer._review import ancestor, package_of
+from lockstep.torch._trainer._review import ancestor, length, package_of
 from lockstep.torch._versions import OLDEST_LIGHTNING, minor
 
 PRECISIONS = {"32-true": None, "16-mixed": "mixed", "bf16-mixed": "mixed"}  # Lightning's, with those of fit
+BATCHES = "number of training batches"  # Lightning counts them only once, so a job must not follow another length
 UNACCUMULATED = "remove accumulate_grad_batches, and make the loader's batches that many times as large"
 BATCH_HOOKS = ("on_train_batch_start", "on_train_batch_end")
 VALIDATION_STARTS = ("on_validation_start", "on_validation_epoch_start")
@@ -65,12 +66,14 @@ def settings(trainer: Any) -> dict[str, Any]:
     """Return what Lightning's loop reads of a trainer to decide how it trains, and when it needs the weights."""
     plain = ("gradient_clip_val", "gradient_clip_algorithm", "accumulate_grad_batches", "max_epochs", "max_steps", "min_steps")
     validation = ("enable_validation", "val_check_batch", "check_val_every_n_epoch")
+    is_limited = isinstance(trainer.limit_train_batches, int)
     return {name: getattr(trainer, name) for name in (*plain, *validation)} | {
         "optimizers": list(trainer.optimizers),
         "lr_scheduler_configs": [(x.scheduler, x.interval, x.frequency, x.monitor) for x in trainer.lr_scheduler_configs],
         "callbacks": list(map(id, trainer.callbacks)),
         "automatic_optimization": trainer.lightning_module.automatic_optimization,
         "train_dataloader": (id(trainer.fit_loop._combined_loader), trainer.num_training_batches),
+        BATCHES: [length(x) for x in trainer.fit_loop._combined_loader.flattened if not is_limited],
     }
 
 

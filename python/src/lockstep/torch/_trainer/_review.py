@@ -110,6 +110,7 @@ def settings(trainer: Any) -> dict[str, Any]:
         "gradient_accumulation_steps": trainer.args.gradient_accumulation_steps,
         "max_steps": trainer.state.max_steps,
         "should_epoch_stop": trainer.control.should_epoch_stop,
+        "number of training batches": length(trainer.callback_handler.train_dataloader),
     }
 
 
