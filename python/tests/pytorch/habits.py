@@ -386,7 +386,9 @@ STATEFUL = {
         "data", data=_dataset("self.reads = 0", *_IDLE_COUNT), epoch="if data.reads == 2 * records:\n    net[0].weight.data.mul_(0.5)"
     ),
     "hook logs a counter": habit("data", data=_dataset("self.reads = 0", *_IDLE_COUNT), epoch="print(data.reads)"),
-    "hook lengthens the data": unsupported("data length", data=_dataset("pass", "factor = 1"), settings="records = 32", epoch="global records\nrecords += 8"),
+    "hook lengthens the data": unsupported(
+        "data length", data=_dataset("pass", "i, factor = i % len(X), 1"), epoch="global records\nrecords += 8"
+    ),
     "hook sets what set_epoch reads": unsupported(
         "data", "plain", data=_stream("self.gain = 1\n    def set_epoch(self, epoch): print(epoch, self.gain)", "self.gain"), epoch="data.gain = 2"
     ),
