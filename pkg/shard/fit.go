@@ -92,7 +92,7 @@ type Checksums struct {
 	// the table has them.
 	Inputs  []int32 `json:"inputs"`
 	WithIDs []int32 `json:"with_ids,omitempty"`
-	// Numbers is set if all ids end in a number.
+	// Numbers is set if the ids end in numbers that have few gaps.
 	Numbers *Numbers `json:"numbers,omitempty"`
 }
 

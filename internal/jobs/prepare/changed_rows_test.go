@@ -220,6 +220,18 @@ func TestCategoriesAreRecognizedByWhatIsUnchanged(t *testing.T) {
 	}
 }
 
+func TestModelStoresNoSparseID(t *testing.T) {
+	phone := func(customer, _ int) string { return fmt.Sprint("T", 1700000000+customer*7919) }
+	j, err := resolveTable(t, t.TempDir(), automaticTable, exportHeader, monthlyExport(0, 0, 400, phone))
+	noError(t, err)
+	if j.Spec.Data.RowID() != "key" {
+		t.Fatal("the job has no row id")
+	}
+	if numbers := j.Train.Manifest.Fit.Unseen.Checksums.Numbers; numbers != nil {
+		t.Errorf("the model would store the ids %d and %d", numbers.First, numbers.Last)
+	}
+}
+
 func TestNewBatchOfAnExperimentIsTested(t *testing.T) {
 	batch := func(seed uint64) []string {
 		random := rand.New(rand.NewPCG(seed, 1))

@@ -175,8 +175,8 @@ func FindChanges(ctx context.Context, o *CSV, e *core.Env, whole core.Split, id 
 	c.Inputs = c.SameRows && changed > max(minChanged*float64(old.Rows), 2)
 	c.MayBeRenumbered = s.ids != nil && s.ids.mayBeAfresh(s.names, old.Numbers)
 	// Rows that were added, removed or updated count in both distances. A row with another id counts only in the second.
-	// The margin is about three standard deviations of their ratio.
-	// It does not hold for inputs that repeat very often, which show in the distance from the empty set.
+	// The margin is about three standard deviations of their ratio. It does not hold for inputs that repeat very often,
+	// which show in the distance from the empty set.
 	if s.ids != nil && new(countSketch).distance(old.Inputs) < maxMeanCopies*float64(old.Rows) {
 		deviation := 2 / math.Sqrt(float64(len(old.WithIDs)))
 		margin := (1 + deviation) * (1 + deviation) * (1 + deviation)

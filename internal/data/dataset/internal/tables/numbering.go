@@ -63,9 +63,12 @@ func (n *numbering) see(rows *tablefile.Rows) {
 	n.summed++
 }
 
-// result returns what a model stores, or nil if the ids are not numbers. names holds the names of the table's columns.
+// result returns what a model stores. names holds the names of the table's columns.
+//
+// It returns nil unless the ids are numbers that fill at least half of their range. The lowest and the highest of other
+// ids, such as phone numbers, would identify two records.
 func (n *numbering) result(names []string) *shard.Numbers {
-	if n.hasWords {
+	if n.hasWords || n.last-n.first >= 2*uint64(n.rows) {
 		return nil
 	}
 	sums := map[string]uint32{}
