@@ -225,7 +225,8 @@ func TestRareTokensAreLearned(t *testing.T) {
 	}
 }
 
-// The gradient of a rare token's logit is tiny beside that of the true token, with which it shares a scale in int8.
+// In int8, the gradients of many logits are quantized with one scale. The true token's gradient is far larger than a rare
+// token's, so the latter could be rounded to zero.
 func TestRareTokensAreLearnedByAMixedOutputLayer(t *testing.T) {
 	tier.From(t, tier.All)
 	tier.Compute(t)

@@ -2,7 +2,8 @@ package partition
 
 import "slices"
 
-// secondHashes lets the bound of a Content hold for two hashes of each record, such as those of its id and its inputs.
+// secondHashes gives each record a second hash, so that a table's rows can be hashed both by their ids and by their
+// inputs. The bound of the Content then holds for either hash.
 //
 // A record then has the lower of its two positions, so a training record lies above the bound by either hash. A later job
 // can use whichever of them is unchanged. The price is that the bound is only about half as high.

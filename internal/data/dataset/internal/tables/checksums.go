@@ -110,8 +110,9 @@ func (s *summer) hasRowsOf(old *shard.Checksums) bool {
 	return isEvidence && 2*unchanged >= len(old.Columns)
 }
 
-// isDesigned reports whether all counts have a common divisor, as those of an experiment with replicates do. The next
-// batch of such an experiment has the same counts, although its rows are new.
+// isDesigned reports whether the combinations of a value and a target look planned, as in an experiment that repeats each
+// combination a fixed number of times. Their counts then have a common divisor. The next batch of such an experiment has
+// the same counts, although its rows are new.
 func isDesigned(pairs *stats.Sketch) bool {
 	var divisor int64
 	for _, n := range pairs.Counts {
