@@ -102,6 +102,8 @@ type Numbers struct {
 	First   uint64            `json:"first"`
 	Last    uint64            `json:"last"`
 	Columns map[string]uint32 `json:"columns"`
+	// Older is the same for the first 80 to 90% of the rows.
+	Older *Numbers `json:"older,omitempty"`
 }
 
 // HoldsRecords reports whether f contains records of the training data, which then also end up in the model file. That

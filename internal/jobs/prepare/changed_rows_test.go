@@ -200,6 +200,8 @@ func TestCategoriesAreRecognizedByWhatIsUnchanged(t *testing.T) {
 	}{
 		{"serial numbers", rowNumber, 0, 700, 1, "key"},
 		{"row numbers of a table with few old rows", rowNumber, 500, 1100, 0, ""},
+		{"serial numbers without the last rows", rowNumber, 0, 570, 1, "key"},
+		{"fewer row numbers", rowNumber, 20, 590, 0, ""},
 		{"keys of other customers", customerKey, 50, 700, 1, "key"},
 		{"row numbers", rowNumber, 20, 700, 0, ""},
 		{"named rows", namedRow, 20, 600, 0, ""},

@@ -145,6 +145,7 @@ func FindChanges(ctx context.Context, o *CSV, e *core.Env, whole core.Split, id 
 
 	var s *summer
 	var changed float64
+	var ofOlder *numbering
 	err := source.eachCounted(ctx, func(rows *tablefile.Rows) error {
 		if s == nil {
 			hasher := &rowHasher{rounding: rounding}
@@ -157,9 +158,16 @@ func FindChanges(ctx context.Context, o *CSV, e *core.Env, whole core.Split, id 
 			if s.ids != nil && old.Numbers != nil {
 				s.ids.limit = old.Numbers.Last
 			}
+			if s.ids != nil && old.Numbers != nil && old.Numbers.Older != nil {
+				ofOlder = newNumbering(s.ids.idAt, s.ids.columns)
+				ofOlder.limit = old.Numbers.Older.Last
+			}
 		}
 
 		s.see(rows)
+		if ofOlder != nil {
+			ofOlder.see(rows)
+		}
 		if s.rows == old.Rows {
 			changed = s.ofInputs.distance(old.Inputs) / 2
 		}
@@ -175,6 +183,9 @@ func FindChanges(ctx context.Context, o *CSV, e *core.Env, whole core.Split, id 
 	c := Changes{SameRows: s.hasRowsOf(old)}
 	c.Inputs = c.SameRows && changed > max(minChanged*float64(old.Rows), 2)
 	c.MayBeRenumbered = s.ids != nil && s.ids.mayBeAfresh(s.names, old.Numbers)
+	if c.MayBeRenumbered && ofOlder != nil && ofOlder.last < old.Numbers.Last { // The newest rows may be gone.
+		c.MayBeRenumbered = ofOlder.mayBeAfresh(s.names, old.Numbers.Older)
+	}
 	// Rows that were added, removed or updated count in both distances. A row with another id counts only in the second.
 	// The margin is about three standard deviations of their ratio. It does not hold for inputs that repeat very often,
 	// which show in the distance from the empty set.

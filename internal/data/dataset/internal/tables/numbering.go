@@ -2,6 +2,7 @@ package tables
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -24,7 +25,17 @@ type numbering struct {
 	rows, summed int64
 	sums         []uint32 // for each column, over the hashes of each value together with its row's number
 	previous     []uint64
-	varies       []bool
+	// The newest rows of a table may be removed without leaving a gap, so the sums are also kept for the older rows.
+	// recent is replaced whenever the table has grown by an eighth, and older is the value that it had before.
+	older, recent partialSums
+	varies        []bool
+}
+
+// partialSums holds the sums of a table's first rows, and the highest number among them.
+type partialSums struct {
+	rows int64
+	last uint64
+	sums []uint32
 }
 
 func newNumbering(idAt int, columns columnSet) *numbering {
@@ -61,6 +72,9 @@ func (n *numbering) see(rows *tablefile.Rows) {
 		n.previous[i] = value
 	}
 	n.summed++
+	if n.summed > n.recent.rows+n.recent.rows/8 {
+		n.older, n.recent = n.recent, partialSums{n.summed, n.last, slices.Clone(n.sums)}
+	}
 }
 
 // result returns what a model stores. names holds the names of the table's columns.
@@ -71,13 +85,18 @@ func (n *numbering) result(names []string) *shard.Numbers {
 	if n.hasWords || n.last-n.first >= 2*uint64(n.rows) {
 		return nil
 	}
-	sums := map[string]uint32{}
-	for i, c := range n.columns {
-		if n.varies[i] { // A constant column would agree under any numbering.
-			sums[names[c.at]] = n.sums[i]
+	numbers := func(last uint64, sums []uint32) *shard.Numbers {
+		named := map[string]uint32{}
+		for i, sum := range sums {
+			if n.varies[i] { // A constant column would agree under any numbering.
+				named[names[n.columns[i].at]] = sum
+			}
 		}
+		return &shard.Numbers{First: n.first, Last: last, Columns: named}
 	}
-	return &shard.Numbers{First: n.first, Last: n.last, Columns: sums}
+	all := numbers(n.last, n.sums)
+	all.Older = numbers(n.older.last, n.older.sums)
+	return all
 }
 
 // mayBeAfresh reports whether nothing shows that the ids are the serial numbers of a model's table.
